@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -167,21 +168,59 @@ func TestStreamReturnsBadArgumentAsError(t *testing.T) {
 	require.Empty(t, x.runs)
 }
 
-func TestStreamOfSmallValuesNeedsFewRoundTrips(t *testing.T) {
-	keys, pairs := make([]string, 10_000), make([]batch.Pair, 10_000)
+func TestOnlyAStreamThatReadsBeginsWithSmallWindows(t *testing.T) {
+	keys, pairs := make([]string, 4000), make([]batch.Pair, 4000)
 	for i := range keys {
 		keys[i] = "key:" + strconv.Itoa(i)
 		pairs[i] = batch.Pair{Key: keys[i], Value: "value"}
 	}
-	x := newFake(threeMasters(t))
-	for _, err := range batch.MSetSeq(t.Context(), x, slices.Values(pairs)) {
+	var done []int
+	x, progress := newFake(threeMasters(t)), batch.WithProgress(func(p batch.Progress) { done = append(done, p.Done) })
+	for _, err := range batch.MSetSeq(t.Context(), x, slices.Values(pairs), progress) {
 		require.NoError(t, err)
 	}
-	require.Len(t, x.runs, 1, "a write knows its size")
+	require.Equal(t, []int{4000}, done, "a write knows its size")
 
-	x.runs = nil
-	for _, value := range batch.MGetSeq(t.Context(), x, slices.Values(keys)) {
+	done = nil
+	for _, value := range batch.MGetSeq(t.Context(), x, slices.Values(keys), progress) {
 		require.Equal(t, "value", value.Data)
 	}
-	require.Len(t, x.runs, 2, "a read learns it from a small window")
+	require.Equal(t, []int{256, 768, 1792, 3840, 4000}, done, "the next values of a read may be large")
+}
+
+func TestStreamReadsLargeValuesKeyByKey(t *testing.T) {
+	x, keys, large := newFake(threeMasters(t)), make([]string, 20), strings.Repeat("v", 2000)
+	for i := range keys {
+		keys[i] = "{one slot}" + strconv.Itoa(i)
+		x.data[keys[i]] = large + keys[i]
+	}
+	for key, value := range batch.MGetSeq(t.Context(), x, slices.Values(keys), batch.WithWindow(10)) {
+		require.Equal(t, large+key, value.Data)
+	}
+	require.Equal(t, []int{1, 10}, []int{len(x.runs[0]), len(x.runs[1])})
+}
+
+// The input can be a queue, whose items are lost if the loop ends at the first error.
+func TestStreamTakesNoMoreInputOnceItsContextHasEnded(t *testing.T) {
+	for _, before := range []int{0, 5, 12, 25} {
+		ctx, cancel := context.WithCancel(t.Context())
+		taken := 0
+		endless := func(yield func(batch.Pair) bool) {
+			for more := true; more; {
+				if taken == before {
+					cancel()
+				}
+				taken++
+				more = yield(batch.Pair{Key: strconv.Itoa(taken), Value: "v"})
+			}
+		}
+		var errs []error
+		for _, err := range batch.MSetSeq(ctx, newFake(threeMasters(t)), endless, batch.WithWindow(10)) {
+			errs = append(errs, err)
+		}
+		cancel()
+		require.Equal(t, before+1, taken)
+		require.Len(t, errs, taken)
+		require.ErrorIs(t, errs[before], context.Canceled)
+	}
 }

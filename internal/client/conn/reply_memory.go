@@ -38,8 +38,8 @@ const (
 	// maxTiny is the size of tinyBuf. If a batch has only one request, a reply up to this size is stored there.
 	maxTiny = 128
 
-	// minOwnMemory is the minimum size of a reply that does not share a chunk.
-	minOwnMemory = 1 << 10
+	// MinOwnMemory is the minimum size of a reply that does not share a chunk.
+	MinOwnMemory = 1 << 10
 
 	// These constants prevent a huge allocation if a reply has a wrong length header. If a header announces at most
 	// maxTrusted bytes, the whole buffer is allocated immediately. A larger buffer grows in steps, and is at most
@@ -115,7 +115,7 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 
 // needsOwnMemory reports whether a reply of this size gets an allocation of its own, if its batch has n requests.
 // The value of the command can then point into that memory, which saves a copy.
-func needsOwnMemory(size, n int) bool { return size >= minOwnMemory || (n <= 1 && size > maxTiny) }
+func needsOwnMemory(size, n int) bool { return size >= MinOwnMemory || (n <= 1 && size > maxTiny) }
 
 // free returns the unused memory after the bytes of the incomplete reply.
 func (r *replies) free() []byte { return r.partial[len(r.partial):cap(r.partial)] }
