@@ -49,3 +49,18 @@ func TestStreamWritesNoKeyAgainAfterAnUnknownOutcome(t *testing.T) {
 	require.Equal(t, []routing.Outcome{routing.Unknown, routing.Done, routing.NotExecuted}, outcomes)
 	require.Equal(t, map[string]string{"{a}other": "2"}, x.data)
 }
+
+func TestScanOfOneKeySeesTheWriteBeforeItAlthoughReplicasLag(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := clustertest.Start(t, clustertest.Config{InMemory: true, Standalone: true, Sentinels: 3, Replicas: 1})
+		require.NoError(t, cluster.Lag(cluster.Replicas(cluster.Masters()[0])[0]))
+		client, ctx := cluster.Client(t), routing.WithReadFrom(t.Context(), routing.ReadReplica)
+		require.Equal(t, redis.Nil, client.Get(ctx, "missing").Err())
+
+		scan := redis.NewScanCmd(ctx, nil, "hscan", "hash", 0)
+		_, err := batch.Do(ctx, client, []redis.Cmder{redis.NewIntCmd(ctx, "hset", "hash", "field", "value"), scan})
+		require.NoError(t, err)
+		page, _ := scan.Val()
+		require.Equal(t, []string{"field", "value"}, page)
+	})
+}

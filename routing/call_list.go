@@ -36,7 +36,8 @@ func (l *commandList) Send(ctx context.Context, round dispatch.Selection) []erro
 	for n := range round.Len() {
 		i, e := round.Entry(n)
 		p.requests = append(p.requests, l.requests[i])
-		p.requests[n].at, p.requests[n].flags = int32(n), e.Flags
+		q := &p.requests[n]
+		q.at, q.flags, q.atMasters = int32(n), e.Flags, e.Flags&dispatch.FromReplica == 0
 	}
 	_ = p.runRound(ctx, p.requests)
 	errs := p.failures.errs
