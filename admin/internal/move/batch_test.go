@@ -1,6 +1,7 @@
 package move
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -48,12 +49,28 @@ func TestOnlyTheDefaultLimitGrowsWithTheDistanceBetweenMasters(t *testing.T) {
 }
 
 func TestSourceTellsTheTimeOfAMigrateUnlessItHasRunOthers(t *testing.T) {
-	b := batcher{toSource: 2 * time.Millisecond}
-	observe := func(stats string) time.Duration { return b.observe(9*time.Millisecond, survey.ParseInfo(stats)) }
-	require.Equal(t, 7*time.Millisecond, observe("cmdstat_migrate:calls=50,usec=1000"))
-	require.Equal(t, 3*time.Millisecond, observe("cmdstat_migrate:calls=51,usec=4000"))
-	require.Equal(t, 7*time.Millisecond, observe("cmdstat_migrate:calls=53,usec=5000"))
-	require.Equal(t, 7*time.Millisecond, observe(""))
+	const ms = time.Millisecond
+	b := batcher{toSource: 2 * ms}
+	work := func(waited time.Duration, stats string) time.Duration {
+		return b.observe(waited, survey.ParseInfo(stats)) - b.toTarget
+	}
+	require.Less(t, work(9*ms, "cmdstat_migrate:calls=50,usec=1000"), ms/10)
+	require.Zero(t, work(9*ms, "cmdstat_migrate:calls=51,usec=4000"))
+	require.Equal(t, 2*ms, work(20*ms, "cmdstat_migrate:calls=52,usec=9000"))
+	require.Equal(t, 4*ms, work(13*ms, "cmdstat_migrate:calls=54,usec=10000"))
+	require.Equal(t, 5*ms, work(14*ms, ""))
+}
+
+// On a source that has moved keys before, the statistics say nothing about the first batch.
+func TestSlowFirstRoundTripDoesNotHideTheDistanceToTheTarget(t *testing.T) {
+	const roundTrip, perKey = 2 * time.Millisecond, 5 * time.Microsecond
+	b, micros := batcher{toSource: 3 * roundTrip}, int64(0)
+	for calls := 50; calls < 70; calls++ {
+		blocked := roundTrip + time.Duration(b.size())*perKey
+		micros += blocked.Microseconds()
+		b.adapt(b.size(), b.observe(roundTrip+blocked, survey.ParseInfo(fmt.Sprintf("cmdstat_migrate:calls=%d,usec=%d", calls, micros))))
+	}
+	require.InEpsilon(t, int(2*roundTrip/perKey), b.size(), 0.1)
 }
 
 func TestLastTwoBatchesOfASlotAreEqual(t *testing.T) {
