@@ -21,7 +21,9 @@ const roomyCache = 256 * megabyte
 // raceCaches races the three client-side caches, each with the given size in bytes.
 func (c *contest) raceCaches(size int, goRedis func(redis.UniversalClient, int) (int, error), rue func(rueidis.Client, int) (int, error)) {
 	perNode := size / len(c.site.masters())
-	ours := c.slotmesh(func(o *slotmesh.Options) { o.Cache = &slotmesh.CacheOptions{MaxBytes: int64(size), ShareValues: c.sharesValues} })
+	ours := c.slotmesh(func(o *slotmesh.Options) {
+		o.Cache = &slotmesh.CacheOptions{MaxBytes: int64(size), ShareValues: c.sharesValues}
+	})
 	c.raceCalls(bind[redis.UniversalClient](ourName, ours, goRedis),
 		bind("go-redis", c.goRedis(func(o *redis.UniversalOptions) {
 			o.ClientSideCacheConfig = &redis.ClientSideCacheConfig{MaxMemoryBytes: int64(perNode)}
