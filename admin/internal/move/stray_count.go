@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/slotmesh/slotmesh/admin/internal/link"
+	"github.com/slotmesh/slotmesh/admin/internal/sample"
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
@@ -56,7 +57,7 @@ func CountStrays(ctx context.Context, n *survey.Node) (count int64, err error) {
 // countAtOnce subtracts the keys of the node's own slots from its total. It reads all numbers in one transaction, so that
 // client writes cannot distort the result.
 func countAtOnce(ctx context.Context, n *survey.Node, db int, own []uint16) (int64, error) {
-	replies, err := n.In(db).All(ctx, slices.Concat([]link.Cmd{{"MULTI"}, {"INFO", "keyspace"}}, countCmds(own), []link.Cmd{{"EXEC"}})...)
+	replies, err := n.In(db).All(ctx, slices.Concat([]link.Cmd{{"MULTI"}, {"INFO", "keyspace"}}, sample.CountCmds(own), []link.Cmd{{"EXEC"}})...)
 	if err != nil {
 		return 0, err
 	}
@@ -70,14 +71,14 @@ func countAtOnce(ctx context.Context, n *survey.Node, db int, own []uint16) (int
 // countOtherSlots needs no transaction, but more commands than countAtOnce. It cannot see hidden keys.
 func countOtherSlots(ctx context.Context, n *survey.Node, db int, own []uint16) (int64, error) {
 	ranges := slotset.Ranges(own)
-	replies, err := n.In(db).All(ctx, countCmds(slotset.Where(func(slot uint16) bool { return !slotset.Contains(ranges, slot) }))...)
+	replies, err := n.In(db).All(ctx, sample.CountCmds(slotset.Where(func(slot uint16) bool { return !slotset.Contains(ranges, slot) }))...)
 	return sumOf(replies), err
 }
 
 // countIfUnchanged is countAtOnce without the transaction. It returns ErrTooFull if a key has changed meanwhile.
 func countIfUnchanged(ctx context.Context, n *survey.Node, db int, own []uint16) (int64, error) {
 	info := []link.Cmd{{"INFO", "persistence", "stats", "keyspace"}}
-	replies, err := n.In(db).All(ctx, slices.Concat(info, countCmds(own), info)...)
+	replies, err := n.In(db).All(ctx, slices.Concat(info, sample.CountCmds(own), info)...)
 	if err != nil {
 		return 0, err
 	}
@@ -88,14 +89,6 @@ func countIfUnchanged(ctx context.Context, n *survey.Node, db int, own []uint16)
 		return 0, ErrTooFull
 	}
 	return keysIn(after, db) - sumOf(replies[1:last]), nil
-}
-
-func countCmds(slots []uint16) []link.Cmd {
-	cmds := make([]link.Cmd, len(slots))
-	for i, slot := range slots {
-		cmds[i] = link.Cmd{"CLUSTER", "COUNTKEYSINSLOT", slot}
-	}
-	return cmds
 }
 
 func keysIn(info survey.Info, db int) int64 { return info.Parts(fmt.Sprint("db", db)).Int("keys") }

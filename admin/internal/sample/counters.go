@@ -4,18 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
 // CountWithCounters is like Count followed by n.WithCounters, but takes one round trip if n has only database 0. It also counts
 // in the databases that have got their first key since n.Info.
 func CountWithCounters(ctx context.Context, n *survey.Node, slots []uint16) ([]int64, *survey.Node, error) {
-	cmds := make([]link.Cmd, len(slots))
-	for i, slot := range slots {
-		cmds[i] = link.Cmd{"CLUSTER", "COUNTKEYSINSLOT", slot}
-	}
-	replies, now, err := n.CountersAfter(ctx, cmds...)
+	replies, now, err := n.CountersAfter(ctx, CountCmds(slots)...)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -27,9 +22,5 @@ func CountWithCounters(ctx context.Context, n *survey.Node, slots []uint16) ([]i
 		now, err = n.WithCounters(ctx)
 		return counts, now, err
 	}
-	counts := make([]int64, len(slots))
-	for i, reply := range replies {
-		counts[i] = reply.Int
-	}
-	return counts, now, nil
+	return countsOf(replies), now, nil
 }

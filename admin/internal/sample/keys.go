@@ -51,16 +51,25 @@ func Count(ctx context.Context, n *survey.Node, slots []uint16) ([]int64, error)
 }
 
 func countIn(ctx context.Context, n link.Peer, slots []uint16) ([]int64, error) {
+	replies, err := n.All(ctx, CountCmds(slots)...)
+	return countsOf(replies), err
+}
+
+// CountCmds returns a command for each slot that counts its keys.
+func CountCmds(slots []uint16) []link.Cmd {
 	cmds := make([]link.Cmd, len(slots))
 	for i, slot := range slots {
 		cmds[i] = link.Cmd{"CLUSTER", "COUNTKEYSINSLOT", slot}
 	}
-	replies, err := n.All(ctx, cmds...)
+	return cmds
+}
+
+func countsOf(replies []link.Reply) []int64 {
 	counts := make([]int64, len(replies))
 	for i, reply := range replies {
 		counts[i] = reply.Int
 	}
-	return counts, err
+	return counts
 }
 
 // list returns up to limit(i) keys that each slots[i] has in one database, slot after slot, without their sizes.
