@@ -234,33 +234,33 @@ func TestPlanWarnsOfASlotWithFewButLargeKeys(t *testing.T) {
 	require.Contains(t, plan.String(), "warning: slot 0 can be open for seconds")
 }
 
+// batchesOfADelayedMove moves a slot of 1,000 keys, and returns the number of requests with MIGRATE. Each is late by delay(n),
+// where n counts them. It needs the fake time of an embedded cluster.
+func batchesOfADelayedMove(b *bed, delay func(n int) time.Duration) (batches int) {
+	b.Fill(testbed.KeysIn(1, 1000))
+	a := b.Watched(func(request []byte) {
+		if occurrences(request, "MIGRATE") > 0 {
+			batches++
+			time.Sleep(delay(batches))
+		}
+	})
+	b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey))
+	return batches
+}
+
 func TestBatchesGrowIfOnlyTheTargetIsDistant(t *testing.T) {
 	shape{Masters: 2}.Embedded(t, func(b *bed) {
-		b.Fill(testbed.KeysIn(1, 1000))
-		var batches int
-		a := b.Watched(func(request []byte) {
-			if occurrences(request, "MIGRATE") > 0 {
-				batches++
-				jitter := time.Duration(batches%5) * time.Millisecond
-				time.Sleep(20*time.Millisecond + jitter) // no other command travels from the source to the target
-			}
+		batches := batchesOfADelayedMove(b, func(n int) time.Duration {
+			jitter := time.Duration(n%5) * time.Millisecond
+			return 20*time.Millisecond + jitter // no other command travels from the source to the target
 		})
-		b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey))
 		require.Less(b, batches, 35)
 	})
 }
 
 func TestJitterBetweenOperatorAndSourceShrinksNoBatch(t *testing.T) {
 	shape{Masters: 2}.Embedded(t, func(b *bed) {
-		b.Fill(testbed.KeysIn(1, 1000))
-		var batches int
-		a := b.Watched(func(request []byte) {
-			if occurrences(request, "MIGRATE") > 0 {
-				batches++
-				time.Sleep(time.Duration(batches) * 2 * time.Millisecond)
-			}
-		})
-		b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey))
+		batches := batchesOfADelayedMove(b, func(n int) time.Duration { return time.Duration(n) * 2 * time.Millisecond })
 		require.Less(b, batches, 10)
 	})
 }
