@@ -35,7 +35,9 @@ func TestDefaultsWorkWithDistantNodes(t *testing.T) {
 			o.Cache = &slotmesh.CacheOptions{}
 			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if addr != near {
-					time.Sleep(2 * roundTrip)
+					if err := sleep.For(ctx, 2*roundTrip); err != nil {
+						return nil, err
+					}
 				}
 				return c.Dialer(ctx, network, addr)
 			}
@@ -96,6 +98,7 @@ func TestSlowDialsMakeNoNodeSuspect(t *testing.T) {
 					}
 				})
 				defer time.Sleep(time.Minute) // Close does not wait for a Dialer
+				defer client.Close()          // first, or a refresh could begin another dial
 				for i := range 10 {
 					require.NoError(t, client.Incr(t.Context(), fmt.Sprint(i)).Err())
 				}

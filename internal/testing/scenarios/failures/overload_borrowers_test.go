@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
@@ -184,7 +185,9 @@ func TestBurstOfDistantWatchesKeepsItsDeadlineWithoutTLS(t *testing.T) {
 		require.NoError(t, r.Latency(r.busy, roundTrip))
 		client := r.connect(func(o *slotmesh.Options) {
 			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				time.Sleep(roundTrip) // the handshake of TCP
+				if err := sleep.For(ctx, roundTrip); err != nil { // the handshake of TCP
+					return nil, err
+				}
 				return r.dial(ctx, network, addr)
 			}
 		})
