@@ -2,6 +2,7 @@ package keycopy
 
 import (
 	"context"
+	"iter"
 
 	"github.com/slotmesh/slotmesh/admin/internal/archive"
 	"github.com/slotmesh/slotmesh/internal/shared/rdb"
@@ -83,4 +84,28 @@ func sizeOf(keys []rdb.FileKey) (names, payloads int) {
 		names, payloads = names+len(key.Name), payloads+len(key.Payload)
 	}
 	return names, payloads
+}
+
+func names(keys []rdb.FileKey) []string {
+	names := make([]string, len(keys))
+	for i, key := range keys {
+		names[i] = key.Name
+	}
+	return names
+}
+
+// markMissing yields each key, and whether it is in `missing`. Both lists must have the same order.
+func markMissing(keys []rdb.FileKey, missing []string) iter.Seq2[rdb.FileKey, bool] {
+	return func(yield func(rdb.FileKey, bool) bool) {
+		rest := missing
+		for _, key := range keys {
+			isMissing := len(rest) > 0 && rest[0] == key.Name
+			if isMissing {
+				rest = rest[1:]
+			}
+			if !yield(key, isMissing) {
+				return
+			}
+		}
+	}
 }
