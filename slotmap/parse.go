@@ -3,11 +3,11 @@ package slotmap
 import (
 	"errors"
 	"fmt"
-	"math/bits"
 	"slices"
 	"strconv"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/shared/slotbits"
 )
 
 // ErrBadReply is wrapped by all errors of [Parse]. It means that no cluster node would send such a reply.
@@ -76,13 +76,13 @@ func (e *badReplicas) WithoutReplicas() (rest *Map, defects []error) { return e.
 type parser struct {
 	origin   string
 	draft    *draft
-	ranges   []Range                    // the slots of each entry so far
-	claimed  [hashtag.Slots / 64]uint64 // one bit for each of these slots
-	masters  map[string]int             // maps the address of a master to its position in draft.shards
-	nodes    map[string]Node            // maps an address to the first node that is listed with it
-	addrs    map[string]string          // maps a node ID to an address
-	listed   map[replicaOf]bool         // the replicas that draft.shards already contains
-	listings int                        // number of nodes in the entries so far, with repetitions
+	ranges   []Range            // the slots of each entry so far
+	claimed  slotbits.Set       // all slots of these entries
+	masters  map[string]int     // maps the address of a master to its position in draft.shards
+	nodes    map[string]Node    // maps an address to the first node that is listed with it
+	addrs    map[string]string  // maps a node ID to an address
+	listed   map[replicaOf]bool // the replicas that draft.shards already contains
+	listings int                // number of nodes in the entries so far, with repetitions
 	bad      badReplicas
 }
 
@@ -130,17 +130,11 @@ func parseRange(first, last any) (Range, error) {
 
 // claim assigns the slots to the next entry of the reply. It returns an error if a slot already belongs to another entry.
 func (p *parser) claim(slots Range) error {
-	first, last := int(slots.First), int(slots.Last)
-	for word := first / 64; word <= last/64; word++ {
-		from, to := max(0, first-64*word), min(63, last-64*word)
-		mask := ^uint64(0) << from & (^uint64(0) >> (63 - to))
-		if twice := p.claimed[word] & mask; twice != 0 {
-			slot := uint16(64*word + bits.TrailingZeros64(twice))
-			other := slices.IndexFunc(p.ranges, func(r Range) bool { return r.First <= slot && slot <= r.Last })
-			return fmt.Errorf("slot %d is in entry %d as well", slot, other)
-		}
-		p.claimed[word] |= mask
+	if slot, twice := p.claimed.FirstIn(slots); twice {
+		other := slices.IndexFunc(p.ranges, func(r Range) bool { return r.First <= slot && slot <= r.Last })
+		return fmt.Errorf("slot %d is in entry %d as well", slot, other)
 	}
+	p.claimed.AddRanges(slots)
 	p.ranges = append(p.ranges, slots)
 	return nil
 }

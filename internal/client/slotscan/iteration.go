@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slotmesh/slotmesh/internal/shared/slotbits"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -70,16 +71,16 @@ func (s *Scanner) NextOf(ctx context.Context, it *Iteration, cursor uint64, n in
 }
 
 // divide returns a part for each master that has some of the slots, and one for the slots that have no master.
-func divide(slots slotSet, m *slotmap.Map) (parts []progress) {
+func divide(slots slotbits.Set, m *slotmap.Map) (parts []progress) {
 	parts = make([]progress, 0, len(m.Shards()))
 	for _, shard := range m.Shards() {
-		var served slotSet
-		served.addRanges(shard.Ranges...)
-		if own := slots.and(&served); !own.empty() {
-			parts, slots = append(parts, progress{todo: own}), slots.without(&own)
+		var served slotbits.Set
+		served.AddRanges(shard.Ranges...)
+		if own := slots.And(&served); !own.Empty() {
+			parts, slots = append(parts, progress{todo: own}), slots.Without(&own)
 		}
 	}
-	if !slots.empty() {
+	if !slots.Empty() {
 		parts = append(parts, progress{todo: slots})
 	}
 	return parts
@@ -96,7 +97,7 @@ func join(calls []call) (page Page, unfinished []progress) {
 		c := &calls[i]
 		page.Keys = append(page.Keys, c.page.Keys...)
 		page.Read += c.page.Read
-		if !c.todo.empty() {
+		if !c.todo.Empty() {
 			unfinished = append(unfinished, c.progress)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
+	"github.com/slotmesh/slotmesh/internal/shared/slotbits"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -21,16 +22,16 @@ type pass struct {
 	addr     string
 	via      string // see view.via
 	identity identity
-	slots    slotSet // the slots that the pass is to read
-	assumed  bool    // see view.assumed
-	plain    bool    // see view.plain
-	replica  bool    // see view.replica
+	slots    slotbits.Set // the slots that the pass is to read
+	assumed  bool         // see view.assumed
+	plain    bool         // see view.plain
+	replica  bool         // see view.replica
 }
 
-func newPass(master *view, todo *slotSet) *pass {
+func newPass(master *view, todo *slotbits.Set) *pass {
 	whole := master.whole()
 	return &pass{
-		addr: master.addr, via: master.via, identity: master.identity, slots: todo.and(&whole),
+		addr: master.addr, via: master.via, identity: master.identity, slots: todo.And(&whole),
 		assumed: master.assumed, plain: master.plain, replica: master.replica,
 	}
 }
@@ -38,16 +39,16 @@ func newPass(master *view, todo *slotSet) *pass {
 // route returns a slot that leads to the master of the pass. Requests go by slot and not by address, so that they do not
 // wait for a master that was replaced.
 func (p *pass) route(m *slotmap.Map) uint16 {
-	for slot := range p.slots.all() {
+	for slot := range p.slots.All() {
 		if m.Master(slot) == p.addr {
 			return slot
 		}
 	}
-	return p.slots.first()
+	return p.slots.First()
 }
 
 // worthAPass reports whether SCAN is the best way to read some slots of a master. It is not if it would mostly read other keys.
-func worthAPass(slots, owned *slotSet) bool { return 2*slots.len() > owned.len() }
+func worthAPass(slots, owned *slotbits.Set) bool { return 2*slots.Len() > owned.Len() }
 
 // An opening is the first SCAN of a pass. It shares a round trip with the views before and after it, so a master with few keys
 // costs only that one.
@@ -59,11 +60,11 @@ type opening struct {
 // newOpening returns nil unless the slot map suggests that the next step is a pass.
 func (c *call) newOpening(ctx context.Context, n int) *opening {
 	m := c.SlotMap()
-	var owned slotSet
-	if shard := m.Shard(c.todo.first()); shard != nil {
-		owned.addRanges(shard.Ranges...)
+	var owned slotbits.Set
+	if shard := m.Shard(c.todo.First()); shard != nil {
+		owned.AddRanges(shard.Ranges...)
 	}
-	if left := c.todo.and(&owned); !worthAPass(&left, &owned) {
+	if left := c.todo.And(&owned); !worthAPass(&left, &owned) {
 		return nil
 	}
 	o := &opening{scan: c.filter.Command(ctx, 0, n)}
@@ -135,7 +136,7 @@ func (c *call) addScanned(cmd decode.ScanCmd, n int) (done bool) {
 		c.page.Read += max(0, n-len(keys)) // the node does not say how many keys did not match
 	}
 	if !p.assumed { // other slots are read at another time, so their keys would come twice
-		keys = slices.DeleteFunc(keys, func(key string) bool { return !p.slots.has(hashtag.Slot(key)) })
+		keys = slices.DeleteFunc(keys, func(key string) bool { return !p.slots.Has(hashtag.Slot(key)) })
 	}
 	c.add(keys)
 	c.cursor = next
@@ -155,14 +156,14 @@ func (c *call) endPass(ctx context.Context) error {
 func (c *call) endPassAt(ctx context.Context, master *view) error {
 	p := c.pass
 	whole := master.whole()
-	read := p.slots.and(&whole)
-	if master.addr != p.addr || master.identity != p.identity || read.empty() {
+	read := p.slots.And(&whole)
+	if master.addr != p.addr || master.identity != p.identity || read.Empty() {
 		c.restart()
 		return nil
 	}
-	c.pass, c.todo = nil, c.todo.without(&read)
-	moving := c.todo.and(&master.migrating)
-	for slot := range moving.all() {
+	c.pass, c.todo = nil, c.todo.Without(&read)
+	moving := c.todo.And(&master.migrating)
+	for slot := range moving.All() {
 		if err := c.readSlot(ctx, slot); err != nil {
 			return fmt.Errorf("reading slot %d, which is moving: %w", slot, err)
 		}

@@ -57,6 +57,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/shared/slotbits"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -118,11 +119,11 @@ func (s *Scanner) Next(ctx context.Context, cursor uint64, n int, filter Filter)
 
 // progress is the state of a scan between two pages.
 type progress struct {
-	todo     slotSet // slots that are not read yet
-	pass     *pass   // the SCAN that is running on a master, or nil
-	cursor   uint64  // the master's cursor in that pass
-	restarts int     // number of passes that were in vain
-	bySlot   bool    // all remaining slots are read with GETKEYSINSLOT, if the servers allow it
+	todo     slotbits.Set // slots that are not read yet
+	pass     *pass        // the SCAN that is running on a master, or nil
+	cursor   uint64       // the master's cursor in that pass
+	restarts int          // number of passes that were in vain
+	bySlot   bool         // all remaining slots are read with GETKEYSINSLOT, if the servers allow it
 }
 
 // Limits for the passes that are in vain. They make sure that a scan ends.
@@ -141,7 +142,7 @@ type call struct {
 
 // read adds about n keys to the page, or fewer if no slots are left.
 func (c *call) read(ctx context.Context, n int) error {
-	for c.page.Read < n && !c.todo.empty() {
+	for c.page.Read < n && !c.todo.Empty() {
 		if err := c.step(ctx, n-c.page.Read); err != nil {
 			if r, ok := err.(refusal); ok {
 				return r.error // a server's reply comes unchanged
@@ -169,13 +170,13 @@ func (c *call) step(ctx context.Context, n int) error {
 		}
 	}
 	first := c.newOpening(ctx, n)
-	master, err := c.masterOf(ctx, c.todo.first(), "", first.cmds()...)
+	master, err := c.masterOf(ctx, c.todo.First(), "", first.cmds()...)
 	if err != nil {
 		return err
 	}
-	p, left := newPass(master, &c.todo), c.todo.and(&master.owned)
+	p, left := newPass(master, &c.todo), c.todo.And(&master.owned)
 	if !worthAPass(&p.slots, &master.owned) {
-		if p.slots.empty() {
+		if p.slots.Empty() {
 			return c.readSlots(ctx, &left, n, anySize)
 		}
 		if err := c.readSlots(ctx, &left, n, max(n, largeSlot)); !isRefusal(err) && err != errLargeSlot {

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/shared/slotbits"
 )
 
 const (
@@ -26,7 +27,7 @@ var errLargeSlot = errors.New("the slot has too many keys for one reply")
 
 // readSlots reads the lowest of the given slots with GETKEYSINSLOT, until it has about n keys. It never stops in the
 // middle of a slot. It returns errLargeSlot if the first slot that has keys has more than maxKeys.
-func (c *call) readSlots(ctx context.Context, slots *slotSet, n, maxKeys int) error {
+func (c *call) readSlots(ctx context.Context, slots *slotbits.Set, n, maxKeys int) error {
 	if isPlain(c.SlotMap()) {
 		return errPlain
 	}
@@ -54,7 +55,7 @@ func (c *call) readSlots(ctx context.Context, slots *slotSet, n, maxKeys int) er
 	}
 	for _, count := range counts {
 		if count.whole {
-			c.todo.remove(count.slot)
+			c.todo.Remove(count.slot)
 		} else if err := c.readSlot(ctx, count.slot); err != nil {
 			return err
 		}
@@ -63,12 +64,12 @@ func (c *call) readSlots(ctx context.Context, slots *slotSet, n, maxKeys int) er
 }
 
 // window returns as many of the lowest slots as probably hold about n keys.
-func (s *Scanner) window(slots *slotSet, n int) (window []uint16) {
+func (s *Scanner) window(slots *slotbits.Set, n int) (window []uint16) {
 	size := maxWindow
 	if density := int(s.density.Load()); n < density {
 		size = 1 + int(int64(n)*maxWindow/int64(density))
 	}
-	for slot := range slots.all() {
+	for slot := range slots.All() {
 		if window = append(window, slot); len(window) == size {
 			break
 		}
@@ -164,7 +165,7 @@ func (s *Scanner) ask(ctx context.Context, slots []uint16, cmds []redis.Cmder) (
 			return nil, err
 		}
 		for _, i := range items[r] {
-			whole[i] = unchanged(before, after, slots[i]) && after.owned.has(slots[i]) && !after.migrating.has(slots[i])
+			whole[i] = unchanged(before, after, slots[i]) && after.owned.Has(slots[i]) && !after.migrating.Has(slots[i])
 		}
 	}
 	return whole, nil
@@ -187,8 +188,8 @@ func (r *Request) views() (before, after *view, err error) {
 
 // unchanged reports whether two views say the same about a slot.
 func unchanged(a, b *view, slot uint16) bool {
-	return a.identity == b.identity && a.owned.has(slot) == b.owned.has(slot) &&
-		a.receivers[slot] == b.receivers[slot] && a.importing.has(slot) == b.importing.has(slot)
+	return a.identity == b.identity && a.owned.Has(slot) == b.owned.Has(slot) &&
+		a.receivers[slot] == b.receivers[slot] && a.importing.Has(slot) == b.importing.Has(slot)
 }
 
 // stuckAfter is the number of failed attempts to read a slot after which the Scanner assumes that the slot's migration
@@ -205,7 +206,7 @@ func (c *call) readSlot(ctx context.Context, slot uint16) error {
 			err = c.addListed(ctx, keys, !stuck) // no command reaches the keys that a stuck migration has moved
 		}
 		if err == nil {
-			c.todo.remove(slot)
+			c.todo.Remove(slot)
 		}
 		return err
 	})
@@ -225,9 +226,9 @@ func (s *Scanner) trySlot(ctx context.Context, slot uint16, stuck bool) ([]strin
 	switch {
 	case err != nil:
 		return nil, err
-	case !first.owned.has(slot):
+	case !first.owned.Has(slot):
 		return nil, errMoved
-	case !first.migrating.has(slot):
+	case !first.migrating.Has(slot):
 		return first.keys, nil
 	}
 	receiver, err := s.receiver(ctx, slot, first.receivers[slot])
@@ -238,10 +239,10 @@ func (s *Scanner) trySlot(ctx context.Context, slot uint16, stuck bool) ([]strin
 	if err != nil {
 		return nil, err
 	}
-	if !second.importing.has(slot) && (!stuck || second.owned.has(slot)) {
+	if !second.importing.Has(slot) && (!stuck || second.owned.Has(slot)) {
 		return nil, errMoved // the migration has finished or was cancelled
 	}
-	if !second.importing.has(slot) && len(second.keys) == 0 { // newer servers hide the keys of a slot that is not theirs
+	if !second.importing.Has(slot) && len(second.keys) == 0 { // newer servers hide the keys of a slot that is not theirs
 		return nil, fmt.Errorf("its migration to %s was aborted there, so keys can be out of reach: "+
 			"finish or undo the migration, for example with redis-cli --cluster fix", receiver)
 	}
