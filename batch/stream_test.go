@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -222,5 +223,26 @@ func TestStreamTakesNoMoreInputOnceItsContextHasEnded(t *testing.T) {
 		require.Equal(t, before+1, taken)
 		require.Len(t, errs, taken)
 		require.ErrorIs(t, errs[before], context.Canceled)
+	}
+}
+
+func TestStreamDoesNotWaitForASlowInputToFillItsWindow(t *testing.T) {
+	for gap, wantWindows := range map[time.Duration]int{0: 1, time.Millisecond: 8} {
+		synctest.Test(t, func(t *testing.T) {
+			x, windows, written := newFake(threeMasters(t)), 0, 0
+			slow := func(yield func(batch.Pair) bool) {
+				for p := range somePairs(2000) {
+					if time.Sleep(gap); !yield(p) {
+						return
+					}
+				}
+			}
+			for _, err := range batch.MSetSeq(t.Context(), x, slow, batch.WithProgress(func(batch.Progress) { windows++ })) {
+				require.NoError(t, err)
+				written++
+			}
+			require.Equal(t, 2000, written)
+			require.Equal(t, wantWindows, windows, "a pair every %v", gap)
+		})
 	}
 }
