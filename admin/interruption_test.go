@@ -201,7 +201,7 @@ func TestCancellationEndsTheWaitForANodeThatHangs(t *testing.T) {
 		defer cancel()
 		start := time.Now()
 		require.ErrorIs(b, plan.Run(ctx, nil), context.DeadlineExceeded)
-		require.Equal(b, time.Second, time.Since(start))
+		require.Equal(b, 2*time.Second, time.Since(start), "one more second to finish the open slot")
 
 		require.NoError(b, b.Server(to).Resume(to))
 		b.Apply(plan, nil)

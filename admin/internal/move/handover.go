@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
@@ -13,6 +14,10 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
+
+// timeToFinish is how long a cancelled move goes on with the slots that are open. Otherwise these would refuse multi-key commands
+// until the next run, and a MIGRATE that is cut off leaves its keys in doubt.
+const timeToFinish = time.Second
 
 // moveInParts uses MIGRATE to move a group of slots whose migration has not begun.
 //
@@ -74,6 +79,9 @@ func (p *pair) prepare(ctx context.Context, g group) ([]sample.Key, error) {
 	if processOf(p.from) != processOf(p.cluster.ByID[p.from.ID]) || processOf(p.to) != processOf(p.cluster.ByID[p.to.ID]) {
 		return nil, fmt.Errorf("%v or %v has restarted", p.from, p.to) // the next round counts the keys before another slot opens
 	}
+	if err := p.cancelled(); err != nil {
+		return nil, err
+	}
 	keys, err := p.firstKeys(ctx, g)
 	if err != nil {
 		return nil, err
@@ -81,7 +89,7 @@ func (p *pair) prepare(ctx context.Context, g group) ([]sample.Key, error) {
 	if err := cmp.Or(p.checkMemory(sample.Estimate(keys, g.keys)), p.to.CheckDisk(ctx)); err != nil {
 		return nil, err
 	}
-	return keys, p.probe(ctx, keys)
+	return keys, cmp.Or(p.probe(ctx, keys), p.cancelled())
 }
 
 // open starts the migration of the slots. The same requests hand over the drained slots, and clear the marks that the

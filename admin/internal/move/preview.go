@@ -61,7 +61,7 @@ func (v *preview) has(slots []uint16) bool {
 // firstKeys is nextKeys for closed slots. It uses the preview if it can.
 func (p *pair) firstKeys(ctx context.Context, g group) ([]sample.Key, error) {
 	if p.preview != nil && slices.Equal(p.preview.slots, g.slots) {
-		<-p.preview.done // it has the same ctx
+		<-p.preview.done // its context does not outlast ctx
 	}
 	if p.preview.has(g.slots) {
 		return p.preview.keys, nil
