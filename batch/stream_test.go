@@ -170,23 +170,25 @@ func TestStreamReturnsBadArgumentAsError(t *testing.T) {
 }
 
 func TestOnlyAStreamThatReadsBeginsWithSmallWindows(t *testing.T) {
-	keys, pairs := make([]string, 4000), make([]batch.Pair, 4000)
-	for i := range keys {
-		keys[i] = "key:" + strconv.Itoa(i)
-		pairs[i] = batch.Pair{Key: keys[i], Value: "value"}
-	}
-	var done []int
-	x, progress := newFake(threeMasters(t)), batch.WithProgress(func(p batch.Progress) { done = append(done, p.Done) })
-	for _, err := range batch.MSetSeq(t.Context(), x, slices.Values(pairs), progress) {
-		require.NoError(t, err)
-	}
-	require.Equal(t, []int{4000}, done, "a write knows its size")
+	synctest.Test(t, func(t *testing.T) { // in fake time, no input is slow
+		keys, pairs := make([]string, 4000), make([]batch.Pair, 4000)
+		for i := range keys {
+			keys[i] = "key:" + strconv.Itoa(i)
+			pairs[i] = batch.Pair{Key: keys[i], Value: "value"}
+		}
+		var done []int
+		x, progress := newFake(threeMasters(t)), batch.WithProgress(func(p batch.Progress) { done = append(done, p.Done) })
+		for _, err := range batch.MSetSeq(t.Context(), x, slices.Values(pairs), progress) {
+			require.NoError(t, err)
+		}
+		require.Equal(t, []int{4000}, done, "a write knows its size")
 
-	done = nil
-	for _, value := range batch.MGetSeq(t.Context(), x, slices.Values(keys), progress) {
-		require.Equal(t, "value", value.Data)
-	}
-	require.Equal(t, []int{256, 768, 1792, 3840, 4000}, done, "the next values of a read may be large")
+		done = nil
+		for _, value := range batch.MGetSeq(t.Context(), x, slices.Values(keys), progress) {
+			require.Equal(t, "value", value.Data)
+		}
+		require.Equal(t, []int{256, 768, 1792, 3840, 4000}, done, "the next values of a read may be large")
+	})
 }
 
 func TestStreamReadsLargeValuesKeyByKey(t *testing.T) {
