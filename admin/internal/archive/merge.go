@@ -9,7 +9,8 @@ import (
 )
 
 // filesAtOnce is how many files are read at the same time. The keys of one file usually belong to one master, so it takes
-// several files to keep several masters busy. Each file can need twice 16 MiB before it waits for its turn.
+// several files to keep several masters busy. With three masters, more than four gain nothing. Each file can need twice 16 MiB
+// before it waits for its turn.
 const filesAtOnce = 4
 
 // Keys pass from one goroutine to another in runs, which end at either limit.

@@ -10,9 +10,9 @@ import (
 
 // This file divides the keys of a backup into batches.
 
-// restoreKeys limits the keys of a batch. With fewer, a full window no longer covers the round trip to a distant master.
-// More only need more memory.
-const restoreKeys = 2048
+// restoreKeys limits the keys of a batch. With half as many, a full window no longer covers a round trip of 20 ms. Twice as many
+// gain under 10 % at that distance and nothing nearby, and need half as much memory again.
+const restoreKeys = 1024
 
 // A reading passes keys of a backup to `visit`, as archive.Stored.Each does.
 type reading = func(ctx context.Context, visit func(rdb.FileKey) error) ([]archive.Shard, error)

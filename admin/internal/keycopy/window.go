@@ -3,7 +3,7 @@ package keycopy
 import "slices"
 
 // Limits for all batches that are in flight. A larger batch travels alone. More than a few batches gain only if the masters
-// are far away, and each needs memory.
+// are far away. At 20 ms, half of windowBytes is slower, and twice as many only need more memory.
 const (
 	windowBatches = 32
 	windowBytes   = 2 * batchBytes

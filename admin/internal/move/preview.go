@@ -9,7 +9,7 @@ import (
 )
 
 // maxPreviewAge limits how long a key can have grown unnoticed since a preview has measured it. The slots before it have then
-// taken so long that a second measurement adds little.
+// taken so long that a second measurement adds little. At 20 ms from the nodes, 100 ms would slow a move by a tenth.
 const maxPreviewAge = time.Second
 
 // A preview lists and measures the keys of closed slots while earlier slots move. It changes nothing at the nodes.
