@@ -110,3 +110,14 @@ func TestSkewMeasuresThousandsOfKeysInARoundTrip(t *testing.T) {
 		}
 	})
 }
+
+func TestRoundTripsOfARestoreDoNotGrowWithTheMasters(t *testing.T) {
+	var trips []int
+	for _, masters := range []int{3, 30} {
+		shape{Masters: masters}.Embedded(t, func(b *bed) {
+			a := distantAdmin(b)
+			trips = append(trips, roundTrips(func() { b.Apply(a.Restore(b.Context(), golden, admin.CopyOptions{})) }))
+		})
+	}
+	require.Less(t, trips[1]-trips[0], 15, "the number varies a little, with the nodes that a client asks first")
+}

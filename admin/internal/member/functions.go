@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/slotmesh/slotmesh/admin/internal/link"
+	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
@@ -20,6 +21,15 @@ func Libraries(ctx context.Context, n *survey.Node) (map[string]string, error) {
 		code[library.Field("library_name").Text] = library.Field("library_code").Text
 	}
 	return code, err
+}
+
+// LibrariesOfEach calls Libraries for all nodes at once. A node that fails has an empty entry.
+func LibrariesOfEach(ctx context.Context, nodes []*survey.Node) ([]map[string]string, error) {
+	all := make([]map[string]string, len(nodes))
+	return all, retry.Each(nodes, func(i int, n *survey.Node) (err error) {
+		all[i], err = Libraries(ctx, n)
+		return err
+	})
 }
 
 // CopyFunctions copies function libraries from one node to another. It skips libraries that the target already has.
