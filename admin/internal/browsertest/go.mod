@@ -5,7 +5,7 @@ go 1.27.0
 replace github.com/slotmesh/slotmesh => ../../..
 
 require (
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/chromedp v0.25.2
 	github.com/slotmesh/slotmesh v0.0.0-00010101000000-000000000000
 	github.com/stretchr/testify v1.12.1
 )

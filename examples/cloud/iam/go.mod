@@ -5,7 +5,7 @@ go 1.27.0
 replace github.com/slotmesh/slotmesh => ../../..
 
 require (
-	github.com/aws/aws-sdk-go-v2 v1.52.1
+	github.com/aws/aws-sdk-go-v2 v1.52.2
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/slotmesh/slotmesh v0.0.0-00010101000000-000000000000
 	github.com/stretchr/testify v1.12.1
@@ -13,7 +13,7 @@ require (
 )
 
 require (
-	github.com/aws/smithy-go v1.35.0 // indirect
+	github.com/aws/smithy-go v1.35.1 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/sony/gobreaker/v2 v2.4.0 // indirect
 	github.com/yuin/gopher-lua v1.1.2 // indirect
