@@ -1,4 +1,4 @@
-// Package sleep provides a sleep function that returns early when its context ends.
+// Package sleep has waits that are tied to a context.
 package sleep
 
 import (
@@ -15,4 +15,15 @@ func For(ctx context.Context, d time.Duration) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// WithGrace returns a context that ends d after ctx has, or after now if ctx has already ended.
+func WithGrace(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	graced, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	forget := context.AfterFunc(ctx, func() {
+		if For(graced, d) == nil {
+			cancel()
+		}
+	})
+	return graced, func() { forget(); cancel() }
 }
