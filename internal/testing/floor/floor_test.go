@@ -54,13 +54,9 @@ func selectCells(seed uint64) (cells []cell) {
 	return append(cells, fixed[:2]...)
 }
 
-// The order of goroutines and the jitter of go-redis have no seed, and can move a figure by a few percent. So a cell that loses
-// is judged by the median of three rounds: one more loss fails it.
 func testCell(t *testing.T, c cell) {
-	if len(allCells.add(t, c, compare(t, c))) == 0 {
-		return
-	}
-	for _, l := range allCells.unknown(t, c, append(compare(t, c), compare(t, c)...)) {
+	first := allCells.add(t, c, compare(t, c))
+	for _, l := range confirm(first, func() []loss { return allCells.unknown(t, c, compare(t, c)) }) {
 		t.Errorf("lost in %s, by %.2f: %s", l.rule, l.by, l.text)
 	}
 }
