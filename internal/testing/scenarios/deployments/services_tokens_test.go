@@ -97,6 +97,7 @@ func TestConnectionsOutliveTheTokensOfAProvider(t *testing.T) {
 			require.NoError(c.T, client.Incr(ctx, "n").Err())
 			time.Sleep(extraLoad)
 			require.NoError(c.T, client.DBSize(ctx).Err()) // loads the slot map
+			synctest.Wait()                                // if the renewal held the idle connection, DBSIZE has started a dial
 			dials := network.Dials(c.Addrs()[0])
 			time.Sleep(4 * time.Minute)
 			requireMessages()
