@@ -305,6 +305,9 @@ func TestScanAllMissesNoKeyWhileReplicasTakeOver(t *testing.T) {
 		found := map[string]bool{}
 		for key, err := range c.Client.ScanAll(ctx, "", slotmesh.WithScanCount(50)) {
 			require.NoError(c.T, err)
+			if found[key] { // the scan of a new master begins again
+				continue
+			}
 			if found[key] = true; len(found)%300 == 0 {
 				require.NoError(c.T, c.Faults.Promote(ctx, replicas[len(found)/300-1]))
 			}
