@@ -366,7 +366,10 @@ func TestCancelledPipelineWaitsOnlyUntilItsPopHasItsReply(t *testing.T) {
 func TestBlockingPopBeforeWaitBlocks(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		ctx, p := c.Context(), c.Client.Pipeline()
-		time.AfterFunc(2*time.Second, func() { assert.NoError(c.T, c.Client.RPush(ctx, jobsKey, "job").Err()) })
+		c.Callers.Go(func() {
+			time.Sleep(2 * time.Second)
+			assert.NoError(c.T, c.Client.RPush(ctx, jobsKey, "job").Err())
+		})
 		p.Set(ctx, harness.KeyOn(0, "state"), "idle", 0)
 		job := p.BLPop(ctx, 5*time.Second, jobsKey)
 		p.Do(ctx, "wait", 0, 10)
