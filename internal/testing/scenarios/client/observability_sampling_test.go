@@ -50,7 +50,7 @@ func TestAllNodesAndSlotsOfACallAreMeasured(t *testing.T) {
 			measured := statsOf(c, i).Latency
 			require.InDelta(c.T, calls/16, measured.Count(), calls/32)
 			require.InEpsilon(c.T, latency(i), measured.Quantile(0.5), 0.25)
-			require.InDelta(c.T, 1.0/masters, hot[i].Share, 0.1)
+			require.InDelta(c.T, 1.0/masters, hot[i].Share, 0.25) // five standard deviations of 100 samples
 		}
 	})
 }
