@@ -33,7 +33,7 @@ func TestOneCommandInSixteenIsMeasured(t *testing.T) {
 
 // Each call reaches the same two nodes in the same order, and waits longest for the first.
 func TestAllNodesAndSlotsOfACallAreMeasured(t *testing.T) {
-	const masters, calls = 2, 800
+	const masters, calls = 2, 6400 // with 800 samples, the tolerance of a share is five standard deviations
 	harness.Config{Masters: masters}.Embedded(t, func(c *harness.Cluster) {
 		c.OpenConnections(c.Client)
 		latency := func(i int) time.Duration { return 16 * time.Millisecond >> i }
@@ -50,7 +50,7 @@ func TestAllNodesAndSlotsOfACallAreMeasured(t *testing.T) {
 			measured := statsOf(c, i).Latency
 			require.InDelta(c.T, calls/16, measured.Count(), calls/32)
 			require.InEpsilon(c.T, latency(i), measured.Quantile(0.5), 0.25)
-			require.InDelta(c.T, 1.0/masters, hot[i].Share, 0.25) // five standard deviations of 100 samples
+			require.InDelta(c.T, 1.0/masters, hot[i].Share, 0.1)
 		}
 	})
 }
