@@ -5,59 +5,95 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/marks"
 	"github.com/slotmesh/slotmesh/routing"
 )
-
-// longPollTimeout is the longest time for which a node client lets the server block a pop.
-const longPollTimeout = time.Second
 
 // A popHook lets the pops of a node client wait for their replies beyond their deadlines and beyond Close, as those of the Client do.
 type popHook struct {
 	keeper          *popKeeper
+	judge           *command.Judge
 	endsAtDeadlines bool
+
+	// hasWatched is set by the first WATCH. A hook cannot tell which connection a transaction gets, so each may then be watching.
+	hasWatched atomic.Bool
 }
 
-func (popHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (*popHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-func (h popHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (h *popHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		send := func() error { return h.run(ctx, func(ctx context.Context) error { return next(ctx, cmd) }, cmd) }
-		if _, ofDo := cmd.(*redis.Cmd); ofDo { // it blocks only for ReadTimeout, and its arguments are the caller's slice
-			return send()
+		call := h.judge.Call(cmd)
+		if call.Name == "watch" {
+			h.hasWatched.Store(true)
 		}
-		args := cmd.Args()
-		if info, known := command.LookupArgs(args); known && info.HasBlockTimeout() && info.TakesData(args) {
-			return sendAsLongPolls(ctx, info, args, send)
+		send := func() error {
+			return h.run(ctx, call.Traits, func(ctx context.Context) error { return next(ctx, cmd) }, cmd)
+		}
+		// A command of Do blocks only for ReadTimeout, and its arguments are the caller's slice.
+		if _, ofDo := cmd.(*redis.Cmd); !ofDo && call.Traits&command.Pop != 0 && call.HasBlockTimeout() {
+			return sendAsLongPolls(ctx, call.Info, call.Args, send)
 		}
 		return send()
 	}
 }
 
 // ProcessPipelineHook needs no long polls, because go-redis lets a pipeline block only for ReadTimeout.
-func (h popHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (h *popHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
-		return h.run(ctx, func(ctx context.Context) error { return next(ctx, cmds) }, cmds...)
+		return h.run(ctx, h.traitsOf(cmds), func(ctx context.Context) error { return next(ctx, cmds) }, cmds...)
 	}
 }
 
-func (h popHook) run(ctx context.Context, send func(context.Context) error, cmds ...redis.Cmder) error {
-	if !mayPop(cmds) {
-		return send(ctx)
+// traitsOf returns the traits of a pipeline or a transaction.
+func (h *popHook) traitsOf(cmds []redis.Cmder) (all command.Traits) {
+	var added command.Traits
+	if h.hasWatched.Load() {
+		added = command.Watching
 	}
-	if !h.keeper.enter() {
-		for _, cmd := range cmds {
-			cmd.SetErr(redis.ErrClosed)
+	calls := make([]command.Call, len(cmds))
+	for i, cmd := range cmds {
+		calls[i] = h.judge.Call(cmd)
+		switch calls[i].Name {
+		case "multi":
+			added |= command.InTransaction
+		case "exec", "discard":
+			added &^= command.InTransaction
 		}
-		return redis.ErrClosed
+		calls[i].Traits |= added
+		all |= calls[i].Traits
 	}
-	defer h.keeper.running.Done()
-	if !h.endsAtDeadlines {
-		ctx = hiddenDeadline{ctx}
+	if all.MayHaveCompoundPop() {
+		for range command.CompoundPops(slices.All(calls)) {
+			return all | command.Pop
+		}
+	}
+	return all
+}
+
+func (h *popHook) run(ctx context.Context, traits command.Traits, send func(context.Context) error, cmds ...redis.Cmder) error {
+	if traits.DelaysClose() {
+		if !h.keeper.enter() {
+			for _, cmd := range cmds {
+				cmd.SetErr(redis.ErrClosed)
+			}
+			return redis.ErrClosed
+		}
+		defer h.keeper.running.Done()
+	}
+	deadline, hasDeadline := ctx.Deadline()
+	switch m := marks.Of(ctx); {
+	case !hasDeadline:
+	case m.HasWriteGrace && traits&command.Changes != 0:
+		ctx = socketDeadline{ctx, deadline.Add(m.WriteGrace)}
+	case traits.OutlastsContext() && !h.endsAtDeadlines:
+		ctx = socketDeadline{Context: ctx}
 	}
 	return send(ctx)
 }
@@ -66,13 +102,13 @@ func (h popHook) run(ctx context.Context, send func(context.Context) error, cmds
 // whereas closing the connection could lose an element.
 func sendAsLongPolls(ctx context.Context, info *command.Info, args []any, send func() error) error {
 	timeout, blocks := info.BlockTimeout(args)
-	if !blocks || (timeout > 0 && timeout <= longPollTimeout) {
+	if !blocks || (timeout > 0 && timeout <= command.LongPoll) {
 		return send()
 	}
 	given := slices.Clone(args) // a later hook may change them, as by adding a prefix
 	defer copy(args, given)
 	for began := time.Now(); ; {
-		wait, sent := longPollTimeout, time.Now()
+		wait, sent := command.LongPoll, time.Now()
 		if timeout > 0 {
 			wait = min(wait, timeout-sent.Sub(began))
 		}
@@ -80,8 +116,7 @@ func sendAsLongPolls(ctx context.Context, info *command.Info, args []any, send f
 			return redis.Nil
 		}
 		copy(args, info.WithBlockTimeout(given, wait))
-		// A reply that comes much too early is that of CLIENT UNBLOCK.
-		if err := send(); !errors.Is(err, redis.Nil) || time.Since(sent) < wait/2 {
+		if err := send(); !errors.Is(err, redis.Nil) || !command.HasTimedOut(sent.Add(wait)) {
 			return err
 		}
 		if err := ctx.Err(); err != nil {
@@ -119,26 +154,13 @@ func (k *popKeeper) close(patience time.Duration) {
 	<-ctx.Done()
 }
 
-// mayPop reports whether the reply to a command may hold removed data. A node client keeps no record of its
-// scripts, so each one that may write counts. So does each pipeline that reads, and also removes data.
-func mayPop(cmds []redis.Cmder) bool {
-	pops, hasRead := false, false
-	for _, cmd := range cmds {
-		info, known := command.LookupArgs(cmd.Args())
-		if !known {
-			continue
-		}
-		reads := info.Flags&command.ReadOnly != 0
-		hasRead = hasRead || reads
-		pops = pops || info.TakesData(cmd.Args()) || (info.IsScript && !reads) || (info.Removes && hasRead)
-	}
-	return pops
+// A socketDeadline ends the wait for a connection as its Context does, but go-redis sets the deadline `at` on the socket, or none.
+type socketDeadline struct {
+	context.Context
+	at time.Time
 }
 
-// A hiddenDeadline still ends the wait for a connection, but go-redis sets no deadline on the socket for it.
-type hiddenDeadline struct{ context.Context }
-
-func (hiddenDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (c socketDeadline) Deadline() (time.Time, bool) { return c.at, !c.at.IsZero() }
 
 // An invalidator is a hook for single-node clients, such as the result of MasterForKey. When such a client writes a
 // key, the hook removes the key from the cache.

@@ -13,6 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/config"
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/dialer"
+	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -26,7 +27,7 @@ func (c *Client) newNodeClient(addr string) *redis.Client {
 		client.AddHook(dialHook(dialCheckable)) // first, so that the user's hooks get the *tls.Conn itself
 	}
 	if client != nil {
-		client.AddHook(popHook{&c.nodes.pops, c.opts.endsAtDeadlines()})
+		client.AddHook(&popHook{keeper: &c.nodes.pops, judge: dispatch.SenderOf(c.router).Judge(), endsAtDeadlines: c.opts.endsAtDeadlines()})
 	}
 	if c.opts.Cache != nil && client != nil {
 		client.AddHook(invalidator{c.router})

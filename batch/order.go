@@ -1,10 +1,15 @@
 package batch
 
 import (
+	"context"
 	"errors"
 	"iter"
 	"slices"
 
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/marks"
 	"github.com/slotmesh/slotmesh/internal/client/plan"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -56,22 +61,76 @@ func (w writeSet) avoid(o *Outcomes, parts []Part) (rest []Part) {
 	return rest
 }
 
-// useOf returns the keys of entry i. A command whose keys are unknown may use any key of its slot.
+// useOf returns the keys of entry i.
 func (o *Outcomes) useOf(i int) plan.Use {
-	given := callersCommands(o.cmd)
 	use := plan.Use{Writes: !o.cmd.repeatable(i)}
-	if given == nil {
-		use.Keys = []string{o.Key(i)}
-		return use
+	if given := callersCommands(o.cmd); given != nil {
+		use = command.UseOf(given.calls(i))
 	}
-	for args := range given.args(i) {
-		positions, err := routing.Keys(args)
-		use.AllKeys = use.AllKeys || err != nil
-		for _, at := range positions {
-			key, err := routing.ArgText(args[at])
-			use.Keys, use.AllKeys = append(use.Keys, key), use.AllKeys || err != nil
+	if len(use.Keys) == 0 {
+		use.Keys = []string{o.Key(i)}
+	}
+	return use
+}
+
+// withEarlier tells the router which of the caller's commands have run before the round that gets ctx.
+func (o *Outcomes) withEarlier(ctx context.Context) context.Context {
+	given, done := callersCommands(o.cmd), o.done
+	if len(done) == 0 {
+		return ctx
+	}
+	return marks.WithEarlier(ctx, func(yield func(redis.Cmder) bool) {
+		for _, i := range done {
+			for _, cmd := range given.of(i) {
+				if !yield(cmd) {
+					return
+				}
+			}
+		}
+	})
+}
+
+// needsEarlier reports whether the rounds that get ctx need withEarlier.
+func (o *Outcomes) needsEarlier(ctx context.Context) bool {
+	return callersCommands(o.cmd) != nil && marks.Of(ctx).Idempotent
+}
+
+// noteDone adds entry i to o.done if it has run.
+func (o *Outcomes) noteDone(i int) {
+	if o.Outcome(i) == routing.Done {
+		o.done = append(o.done, i)
+	}
+}
+
+// unrepeatable returns the entries that must not run twice, even with Idempotent: the pops, and the writes that need an earlier
+// write which has run.
+func (o *Outcomes) unrepeatable() map[int]bool {
+	given, found := callersCommands(o.cmd), make(map[int]bool)
+	if given == nil {
+		return nil
+	}
+	calls := func(yield func(int, command.Call) bool) {
+		for i := range o.n {
+			for call := range given.calls(i) {
+				if call.Traits&command.Pop != 0 {
+					found[i] = true
+				}
+				if !yield(i, call) {
+					return
+				}
+			}
 		}
 	}
-	use.AllKeys = use.AllKeys || len(use.Keys) == 0
-	return use
+	for i := range command.CompoundPops(calls) {
+		found[i] = true
+	}
+	done := writeSet{}
+	for i := range o.n {
+		if o.Outcome(i) == routing.Done {
+			done.add(o, i)
+		} else if uses := done[o.cmd.slot(i)]; uses.Precede(o.useOf(i)) {
+			found[i] = true
+		}
+	}
+	return found
 }

@@ -33,7 +33,7 @@ func Transactions(ctx context.Context, x Executor, keys []string, queue func(i i
 	if queue == nil {
 		return nil, badArguments(opTransactions, errors.New("nil function"))
 	}
-	t := &transactions{results: r, list: dispatch.SenderOf(x).Transactions(len(keys)), entries: make([]entry, len(keys)), ends: make([]int, len(keys))}
+	t := &transactions{results: r, judge: dispatch.SenderOf(x).Judge(), list: dispatch.SenderOf(x).Transactions(len(keys)), entries: make([]entry, len(keys)), ends: make([]int, len(keys))}
 	if err := t.collect(ctx, x, queue); err != nil {
 		for _, cmd := range t.cmds {
 			cmd.SetErr(err)

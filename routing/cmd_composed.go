@@ -111,7 +111,7 @@ func (r *Router) splitByNode(ctx context.Context, cmd redis.Cmder, info *command
 
 // masterFlags returns the flags with which each master gets a command.
 func masterFlags(info *command.Info) dispatch.Flags {
-	return (dispatch.FlagsOf(info.Flags) | ownFlags(info)) &^ dispatch.FromReplica
+	return dispatch.FlagsOf(info.Flags) &^ dispatch.FromReplica
 }
 
 // splitAs returns the split that carries out a plan.

@@ -29,7 +29,7 @@ func (r *Router) redirect(ctx context.Context, v *verdict, op *operation, a fail
 		s.node.Pool.Reconnect() // the node may have been removed, and its host name may now point to another server
 	}
 
-	decision, goesOn := r.judge(ctx, v, op, a) // reaches Policy.follow, which has the limits and the pauses
+	decision, goesOn := r.applyPolicy(ctx, v, op, a) // reaches Policy.follow, which has the limits and the pauses
 	if decision.UpdatesMap {
 		v.moved = append(v.moved, slotmap.Moved{Slot: s.reply.slot, Addr: to}) // handleResults stores it in the slot map, even if this op ends here
 	}

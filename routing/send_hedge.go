@@ -82,14 +82,7 @@ func (e *exchange) mayBeHedged(from ReadFrom) bool {
 
 // isCostly reports whether request i is a costly read. Such a read lacks the flag `stays` in the batch of an auto-pipeliner, and
 // after a miss in the cache.
-func (e *exchange) isCostly(i int) bool {
-	to := e.round.route(i)
-	if to.command() == nil {
-		return false
-	}
-	info, known := command.LookupArgs(to.command().Args())
-	return known && info.Costly
-}
+func (e *exchange) isCostly(i int) bool { return e.round.route(i).traits&command.Costly != 0 }
 
 // awaitInTime waits for the first of the exchanges. It returns false as soon as any of them is late, or ctx has ended. It also returns
 // true if none can become late.

@@ -4,17 +4,19 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
 // One server runs a pipeline in order, but the masters of a cluster run their shares at the same time. Libraries rely on the order
-// where one write tells other processes about another: they store a job, and then queue its ID. So such a write goes into a later
-// round than the writes before it. A round trip at each change of the master would keep the whole order, but would make a bulk load
-// as slow as single commands.
+// where one write tells other processes about another: they store a job, and then queue its ID. They also rely on it to move data: they
+// store a copy, and then remove the original. So such a write goes into a later round than the writes before it. A round trip at each
+// change of the master would keep the whole order, but would make a bulk load as slow as single commands.
 
 // A rank says how directly a write tells other processes about data. A write waits for the earlier writes of lower ranks.
 type rank uint8
@@ -23,12 +25,17 @@ const (
 	stores rank = iota
 	indexes
 	queues
+	removes
 	publishes
 	ranks
 )
 
-func rankOf(name string) rank {
-	switch name {
+// maxRounds leaves one round for each rank. The writes of the last round are not waited for: if the same keys take turns in several
+// ranks, each turn would otherwise need a round of its own.
+const maxRounds = int(ranks)
+
+func rankOf(call command.Call) rank {
+	switch call.Name {
 	case "sadd", "zadd":
 		return indexes
 	case "lpush", "rpush", "lpushx", "rpushx", "xadd":
@@ -36,27 +43,26 @@ func rankOf(name string) rank {
 	case "publish", "spublish":
 		return publishes
 	}
+	if call.Traits&command.Removes != 0 || call.Name == "xack" {
+		return removes
+	}
 	return stores
 }
 
 // inRounds divides a pipeline into rounds, or returns nil if it needs only one.
 func (s *session) inRounds(ctx context.Context, cmds []redis.Cmder) (rounds [][]redis.Cmder) {
-	announces := func(cmd redis.Cmder) bool { return rankOf(cmd.Name()) != stores }
-	if s.hasNodeClients || !slices.ContainsFunc(cmds[1:], announces) || slices.ContainsFunc(cmds, concernsWholePipeline) {
+	mayWait := func(cmd redis.Cmder) bool { return rankOf(command.CallOf(cmd)) != stores }
+	if s.hasNodeClients || !slices.ContainsFunc(cmds[1:], mayWait) || slices.ContainsFunc(cmds, concernsWholePipeline) {
 		return nil // a redis.ClusterClient promises no order between slots
 	}
-	p := schedule{slots: make(map[uint16]lastInSlot)}
-	for _, cmd := range cmds {
-		round := p.add(cmd)
-		if round == len(rounds) {
-			rounds = append(rounds, nil)
-		}
-		rounds[round] = append(rounds[round], cmd)
+	p := schedule{tags: make(map[string]lastOfTag)}
+	for _, record := range recordsOf(cmds) {
+		p.add(record)
 	}
-	if len(rounds) == 1 || !s.backend.HasSeveralMasters(ctx) {
+	if len(p.rounds) == 1 || !s.backend.HasSeveralMasters(ctx) {
 		return nil
 	}
-	return rounds
+	return p.rounds
 }
 
 // concernsWholePipeline reports whether the backend must see cmd together with all other commands of its pipeline.
@@ -66,7 +72,9 @@ func concernsWholePipeline(cmd redis.Cmder) bool {
 
 // runRounds runs one round after the other. After a write that has failed without a result, it fails the later rounds.
 func (s *session) runRounds(ctx context.Context, rounds [][]redis.Cmder) {
-	isLost := func(cmd redis.Cmder) bool { return mayWrite(cmd) && routing.OutcomeOf(cmd.Err()) != routing.Done }
+	isLost := func(cmd redis.Cmder) bool {
+		return command.MayWrite(cmd) && routing.OutcomeOf(cmd.Err()) != routing.Done
+	}
 	stopped := false
 	for _, round := range rounds {
 		if stopped {
@@ -78,92 +86,172 @@ func (s *session) runRounds(ctx context.Context, rounds [][]redis.Cmder) {
 	}
 }
 
-// A schedule gives each command the earliest round in which it overtakes neither a command of its slot, nor a write of a lower rank.
-type schedule struct {
-	slots       map[uint16]lastInSlot
-	writes      [ranks]lastWrites
-	first, last int // the rounds that the next command may join, unless it begins a new one
+// A step is a command of a pipeline.
+type step struct {
+	cmd    redis.Cmder
+	name   string
+	keys   []string
+	tag    string // the hash tag of all its keys, or severalTags
+	rank   rank
+	writes bool
 }
 
-// lastInSlot describes the last command of a slot.
-type lastInSlot struct {
+// severalTags is no hash tag, because a tag is never empty. Only the empty key shares it, and merely waits more.
+const severalTags = ""
+
+// recordsOf divides a pipeline into records: runs of commands with one hash tag, such as those for one user.
+func recordsOf(cmds []redis.Cmder) (records [][]step) {
+	steps, from := make([]step, len(cmds)), 0
+	for i, cmd := range cmds {
+		call := command.CallOf(cmd)
+		s := step{cmd: cmd, name: call.Name, keys: slices.Collect(call.Keys), rank: rankOf(call), writes: call.Flags&command.ReadOnly == 0}
+		if len(s.keys) > 0 {
+			s.tag = hashtag.Extract(s.keys[0])
+		}
+		if slices.ContainsFunc(s.keys, func(key string) bool { return hashtag.Extract(key) != s.tag }) {
+			s.tag = severalTags
+		}
+		steps[i] = s
+		if i > 0 && (s.tag != steps[from].tag || s.tag == severalTags) {
+			records, from = append(records, steps[from:i]), i
+		}
+	}
+	return append(records, steps[from:])
+}
+
+// isUpkeep reports whether the step at position i only clears or trims a key that its neighbour fills, as in `DEL k; RPUSH k` and
+// `LPUSH k; LTRIM k`. Such a removal moves no data.
+func isUpkeep(record []step, i int) bool {
+	s := record[i]
+	clears := s.name == "del" || s.name == "unlink"
+	trims := strings.HasSuffix(s.name, "trim") || strings.HasPrefix(s.name, "zremrange")
+	fills := func(n int) bool {
+		if n < 0 || n == len(record) {
+			return false
+		}
+		other := record[n]
+		return other.writes && other.rank != removes && !strings.Contains(other.name, "expire") && slices.Equal(other.keys, s.keys)
+	}
+	return ((clears || trims) && fills(i+1)) || (trims && fills(i-1))
+}
+
+// A schedule gives each command the earliest round in which it overtakes neither a command with its hash tag, nor a write that it
+// waits for. Keys without a common tag need no order, even if they share a slot by chance.
+type schedule struct {
+	rounds [][]redis.Cmder
+	first  int // the earliest round that the next command may join
+	tags   map[string]lastOfTag
+
+	writes   [ranks]lastWrites // all but removals, by the rank that they have for later commands
+	removals [ranks]lastWrites // by the highest rank that they have waited for, so that `ZADD; LREM; ZADD; LREM` takes two rounds
+	records  [ranks]lastWrites // all writes again, by the highest rank in their record
+}
+
+// lastOfTag describes the last command with a hash tag.
+type lastOfTag struct {
 	round int
 	key   string
 	rank  rank
 }
 
-// lastWrites describes the last round that has writes of one rank.
+// lastWrites describes the last round that has writes of one kind.
 type lastWrites struct {
-	end  int // that round plus one, or 0 if there is none
-	slot int // the slot of all these writes, or severalSlots
+	end int    // that round plus one, or 0 if there is none
+	tag string // of all these writes, or severalTags
 }
 
-const severalSlots = -1
+// add appends the commands of a record to their rounds.
+func (p *schedule) add(record []step) {
+	top := stores
+	for i, s := range record {
+		if s.rank == removes && isUpkeep(record, i) {
+			record[i].rank = stores
+		} else if s.rank != removes {
+			top = max(top, s.rank)
+		}
+	}
+	lowest := ranks // among the writes of the record so far
+	for _, s := range record {
+		round, seenAs := p.afterItsTags(s), s.rank
+		var awaited []lastWrites
+		switch {
+		case s.rank == removes:
+			awaited, seenAs = p.writes[:removes], p.highestWritten()
+		case s.rank < removes && lowest < s.rank:
+			// The push tells of the write in its own record. It does not wait for other records of that kind, but still for a plain
+			// write, as in `SET job; INCR {q}count; LPUSH {q}list`.
+			awaited = p.records[:s.rank]
+		default:
+			round, awaited = max(round, after(p.removals[:s.rank], s.tag)), p.writes[:s.rank]
+		}
+		round = min(max(round, after(awaited, s.tag)), maxRounds-1)
+		if before := p.tags[s.tag]; len(s.keys) == 1 && before.key == s.keys[0] {
+			seenAs = max(seenAs, before.rank) // the EXPIRE of a set is no reason for the next set to wait
+		}
+		if s.writes {
+			lowest = min(lowest, s.rank)
+			p.records[max(top, seenAs)].add(round, s.tag)
+		}
+		p.place(s, round, seenAs)
+	}
+}
 
-// add returns the round of the next command.
-func (p *schedule) add(cmd redis.Cmder) (round int) {
-	keys, own := keysOf(cmd), rankOf(cmd.Name())
-	round, slot := p.first, severalSlots
-	if len(keys) == 0 && own != publishes { // the command may concern any key
-		round, p.first = p.last, p.last
+// afterItsTags returns the earliest round in which s overtakes no command that may use its keys.
+func (p *schedule) afterItsTags(s step) int {
+	if len(s.keys) == 0 && s.rank != publishes { // the command may concern any key
+		p.first = max(0, len(p.rounds)-1)
 	}
-	for i, key := range keys {
-		at := slotOf(key)
-		round = max(round, p.slots[at].round)
-		if i == 0 {
-			slot = int(at)
-		} else if slot != int(at) {
-			slot = severalSlots
-		}
+	round := p.first
+	for _, key := range s.keys {
+		round = max(round, p.tags[hashtag.Extract(key)].round)
 	}
-	for _, earlier := range p.writes[:own] {
-		if earlier.slot != slot || slot == severalSlots {
-			round = max(round, earlier.end)
-		} else {
-			round = max(round, earlier.end-1) // other slots may have writes in the round before
-		}
-	}
-	if len(keys) == 1 {
-		if before := p.slots[slotOf(keys[0])]; before.key == keys[0] {
-			own = max(own, before.rank) // the EXPIRE of a set is no reason for the next set to wait
-		}
-	}
-	for _, key := range keys {
-		p.slots[slotOf(key)] = lastInSlot{round, key, own}
-	}
-	if mayWrite(cmd) {
-		p.writes[own].add(round, slot)
-	}
-	p.last = max(p.last, round)
 	return round
 }
 
-func (w *lastWrites) add(round, slot int) {
-	switch cmp.Compare(round+1, w.end) {
-	case 1:
-		*w = lastWrites{round + 1, slot}
-	case 0:
-		if slot != w.slot {
-			w.slot = severalSlots
+// highestWritten returns the highest rank that a removal now waits for.
+func (p *schedule) highestWritten() rank {
+	r := queues
+	for r > stores && p.writes[r].end == 0 {
+		r--
+	}
+	return r
+}
+
+// place appends s to a round. Later commands take it for a write of the rank seenAs.
+func (p *schedule) place(s step, round int, seenAs rank) {
+	if round == len(p.rounds) {
+		p.rounds = append(p.rounds, nil)
+	}
+	p.rounds[round] = append(p.rounds[round], s.cmd)
+	for _, key := range s.keys {
+		p.tags[hashtag.Extract(key)] = lastOfTag{round, key, seenAs}
+	}
+	if s.rank == removes {
+		p.removals[seenAs].add(round, s.tag)
+	} else if s.writes {
+		p.writes[seenAs].add(round, s.tag)
+	}
+}
+
+// after returns the earliest round in which a command with this tag follows all those writes.
+func after(writes []lastWrites, tag string) (round int) {
+	for _, w := range writes {
+		if w.tag == tag && tag != severalTags {
+			round = max(round, w.end-1) // other tags may have writes in the round before
+		} else {
+			round = max(round, w.end)
 		}
 	}
+	return round
 }
 
-// keysOf returns the keys of a command, or nil if they are unknown.
-func keysOf(cmd redis.Cmder) (keys []string) {
-	args := cmd.Args()
-	info, known := command.LookupArgs(args)
-	if !known {
-		return nil
+func (w *lastWrites) add(round int, tag string) {
+	switch cmp.Compare(round+1, w.end) {
+	case 1:
+		*w = lastWrites{round + 1, tag}
+	case 0:
+		if tag != w.tag {
+			w.tag = severalTags
+		}
 	}
-	positions, _ := info.AppendKeys(nil, args)
-	for _, i := range positions {
-		keys = append(keys, args[i].(string))
-	}
-	return keys
-}
-
-func slotOf(key string) uint16 {
-	slot, _ := command.KeySlot(key) // a string can always be encoded
-	return slot
 }

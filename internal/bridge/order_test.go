@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
@@ -37,24 +38,52 @@ func TestWriteThatTellsOfDataWaitsForIt(t *testing.T) {
 		"sadd a 1;expire a 9;sadd b 1;expire b 9":      {"sadd expire sadd expire"},
 		"set a 1;set {t}b 1;sadd {t}s b;lpush {t}q a":  {"set set", "sadd lpush"},
 		"set {t}a 1;publish {t}c a;set {t}b 1;get {t}": {"set set get", "publish"},
+
+		"incr {a}n;rpush {a}q 1;incr {b}n;rpush {b}q 1": {"incr rpush incr rpush"},
+		"set job 1;incr {q}n;lpush {q}list job":         {"set incr", "lpush"},
+		"del lock;lpush q a":                            {"del", "lpush"},
+		"del a;publish c a;del b;publish c b":           {"del del", "publish publish"},
 	} {
 		require.Equal(t, want, callsFor(t, commands), commands)
 	}
 }
 
-func TestBulkLoadTakesFewRounds(t *testing.T) {
-	for row, limit := range map[string]int{
-		"hset row%d f v;expire row%[1]d 9":      1,
-		"hset row%d f v;lpush queue row%[1]d":   2,
-		"hset {%d}:row f v;sadd {%[1]d}:tags x": 10,
-		"hset row%d f v;sadd tags%[1]d x":       100, // a round ends when a row shares its slot with a set of that round
+func TestRemovalWaitsForEarlierWrites(t *testing.T) {
+	for commands, want := range map[string][]string{
+		"del a;del b;srem c x":   {"del del srem"},
+		"set copy 1;del a":       {"set", "del"},
+		"set {t}copy 1;del {t}a": {"set del"},
+		"zadd later 1 a;lrem now 1 a;zadd later 1 b;lrem now 1 b": {"zadd zadd", "lrem lrem"},
+		"zadd later 1 a;incr {q}n;lrem {q}now 1 a":                {"zadd incr", "lrem"},
+		"rpush copy a;ltrim q 1 -1;expire q 9":                    {"rpush", "ltrim expire"},
+		"xadd out * f v;xack in group 1-1":                        {"xadd", "xack"},
+		"set a 1;sadd s a;rpush q a;del b;publish c a":            {"set", "sadd", "rpush", "del", "publish"},
+		"del a;rpush a 1;del b;rpush b 1":                         {"del rpush del rpush"},
+		"lpush a 1;ltrim a 0 9;lpush b 1;ltrim b 0 9":             {"lpush ltrim lpush ltrim"},
 	} {
-		rows := make([]string, 10_000)
-		for i := range rows {
-			rows[i] = fmt.Sprintf(row, i)
+		require.Equal(t, want, callsFor(t, commands), commands)
+	}
+}
+
+// The rows concern 10,000 different users, and then 50 that take turns.
+func TestBulkLoadTakesFewRounds(t *testing.T) {
+	for row, want := range map[string][2]int{
+		"hset row%d f v;expire row%[1]d 9":                       {1, 1},
+		"hset row%d f v;lpush queue row%[1]d":                    {2, 2},
+		"hset {%d}:row f v;sadd {%[1]d}:tags x":                  {1, 1},
+		"hset row%d f v;sadd tags%[1]d x":                        {2, 2},
+		"del list%d;rpush list%[1]d x;expire list%[1]d 9":        {1, 1},
+		"lpush feed%d x;ltrim feed%[1]d 0 99;expire feed%[1]d 9": {1, 1},
+		"zadd later 1 job%d;lrem running 1 job%[1]d":             {2, 2},
+		"zadd {%d}:done 1 x;lrem {%[1]d}:running 1 x":            {2, maxRounds},
+		"rpush {%d}:events x;incr {%[1]d}:count":                 {2, maxRounds},
+	} {
+		for n, users := range []int{10_000, 50} {
+			rows := make([]string, 10_000)
+			for i := range rows {
+				rows[i] = fmt.Sprintf(row, i%users)
+			}
+			assert.Equal(t, want[n], len(callsFor(t, strings.Join(rows, ";"))), "%s for %d users", row, users)
 		}
-		rounds := len(callsFor(t, strings.Join(rows, ";")))
-		t.Log(row, rounds)
-		require.LessOrEqual(t, rounds, limit, row)
 	}
 }

@@ -47,11 +47,6 @@ func passesUnchanged(info *command.Info, args []any) bool {
 	return len(keys) == 1
 }
 
-func mayWrite(cmd redis.Cmder) bool {
-	info, known := command.LookupArgs(cmd.Args())
-	return !known || info.Flags&command.ReadOnly == 0
-}
-
 // reply appends the result of a command from newCommand.
 func (s *session) reply(cmd redis.Cmder) {
 	if err := cmd.Err(); err != nil && err != redis.Nil {

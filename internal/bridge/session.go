@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -137,7 +138,7 @@ func (s *session) route(ctx context.Context, cmds []redis.Cmder, whole bool) {
 	}
 	ctx = s.placeReads(ctx, cmds)
 	if s.watch != nil {
-		s.watch.wrote = s.watch.wrote || slices.ContainsFunc(cmds, mayWrite)
+		s.watch.wrote = s.watch.wrote || slices.ContainsFunc(cmds, command.MayWrite)
 	}
 	if s.stopped != nil {
 		spread(errStopped, cmds)

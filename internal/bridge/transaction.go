@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -35,7 +36,7 @@ func (s *session) handleInTransaction(ctx context.Context, cmd redis.Cmder) {
 func (s *session) exec(ctx context.Context) {
 	queued, whole := s.queue[1:], append(s.queue, redis.NewSliceCmd(ctx, "exec"))
 	var err error
-	hasKeys := func(cmd redis.Cmder) bool { return len(keysOf(cmd)) > 0 }
+	hasKeys := func(cmd redis.Cmder) bool { return len(slices.Collect(command.CallOf(cmd).Keys)) > 0 }
 	if s.hasNodeClients && s.watch == nil && !slices.ContainsFunc(queued, hasKeys) {
 		err = s.checkNodeClient(ctx, queued) // keys would name the node
 	}

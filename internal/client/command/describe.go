@@ -14,6 +14,7 @@ import (
 // query.
 func describe(name string, reply []any) (c *Info, known bool) {
 	c = &Info{Name: name, Flags: Opaque}
+	defer c.asUnknown()
 	var entry []any
 	if len(reply) == 1 {
 		entry, _ = reply[0].([]any)

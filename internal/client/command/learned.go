@@ -106,7 +106,7 @@ func (l *Learned) ask(ctx context.Context, name string, query Query) (*Info, err
 	}
 	info, known := describe(name, reply)
 	if refused && managesNode(name) {
-		info = &Info{Name: name, Flags: Opaque | Keyless | NodeLocal}
+		info = (&Info{Name: name, Flags: Opaque | Keyless | NodeLocal}).asUnknown()
 	}
 	l.put(name, info, known)
 	return info, nil

@@ -1,10 +1,5 @@
 package command
 
-import (
-	"slices"
-	"strings"
-)
-
 // Most commands use a connection that many callers share. The lists in this file say which commands may do this, and
 // which commands the client does not send at all.
 
@@ -52,46 +47,6 @@ const shared = `
 // pausableReads lists the reads that have the servers' flag may-replicate, so a pause of writes holds them, and all requests behind
 // them. Since Redis 7.0, COMMAND does not show that flag. Redis 6.2 has it for all subcommands of SCRIPT.
 const pausableReads = `pfcount script|exists`
-
-// takingWrites lists the writes that remove or claim the data that they return, apart from SET with GET.
-const takingWrites = `
-	getdel getset hgetdel json.arrpop lmove lmovem lmpop lpop rpop rpoplpush spop xautoclaim xclaim xreadgroup zmove zmovemember zmpop
-	zpopmax zpopmin
-
-	blmove blmovem blmpop blpop brpop brpoplpush bzmove bzmpop bzpopmax bzpopmin
-`
-
-// removingWrites lists the writes with which programs remove data that they have just read.
-const removingWrites = `
-	del delex delifeq hdel json.del json.forget lrem ltrim srem unlink xackdel xdel xdelex xtrim zrem zremrangebylex zremrangebyrank
-	zremrangebyscore
-`
-
-// readingWrites lists the other writes among `shared` that return stored data, apart from scripts and SET.
-const readingWrites = `georadius georadiusbymember getex hgetex sort`
-
-// TakesData reports whether a call is a pop: see takingWrites.
-func (c *Info) TakesData(args []any) bool {
-	return c.takes || (c.Name == "set" && hasSetOption(args, "get") && !hasSetOption(args, "nx"))
-}
-
-// ReturnsData reports whether the reply to a call that shares a connection may be much longer than the request.
-func (c *Info) ReturnsData(args []any) bool {
-	if c.Name == "set" {
-		return hasSetOption(args, "get")
-	}
-	return c.takes || c.reads || c.Flags&(ReadOnly|Opaque) != 0
-}
-
-func hasSetOption(args []any, option string) bool {
-	return slices.ContainsFunc(args[min(3, len(args)):], func(arg any) bool {
-		switch arg.(type) {
-		case int, int64: // converting the time to live would allocate
-			return false
-		}
-		return strings.EqualFold(Text(arg), option)
-	})
-}
 
 // exclusive lists the commands that have keys and need a dedicated connection. A test checks that each
 // command with keys is listed either here or in `shared`.

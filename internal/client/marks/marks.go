@@ -8,6 +8,7 @@ package marks
 import (
 	"context"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -19,13 +20,18 @@ import (
 type Marks struct {
 	// Users set these, with the functions of the same names in package slotmesh.
 
-	MaxWait     time.Duration // limits the time for retries; 0: no mark; negative: no retries
-	MaxAge      time.Duration // limits the age of cached replies; 0: no mark; negative: the cache is not used
-	ReadFrom    uint8         // a routing.ReadFrom, if HasReadFrom is set
-	HasReadFrom bool
+	MaxWait       time.Duration // limits the time for retries; 0: no mark; negative: no retries
+	MaxAge        time.Duration // limits the age of cached replies; 0: no mark; negative: the cache is not used
+	ReadFrom      uint8         // a routing.ReadFrom, if HasReadFrom is set
+	HasReadFrom   bool
+	WriteGrace    time.Duration // how long a sent write or pop outlasts the context, if HasWriteGrace is set
+	HasWriteGrace bool
 	// Idempotent says that the commands are safe to run twice. Users cannot remove this mark. The client removes it for those of
 	// its own commands that must never run twice.
 	Idempotent bool
+
+	// Earlier yields the commands that have run in earlier rounds of an idempotent call. See WithEarlier.
+	Earlier iter.Seq[redis.Cmder]
 
 	// Expendable says that a failover may lose the writes, so they do not wait for one. The locks and values of a Loader are such
 	// writes: their loss costs only a query.
@@ -85,6 +91,15 @@ func With(ctx context.Context, change func(*Marks)) context.Context {
 	c := &marked{ctx, *Of(ctx)}
 	change(&c.marks)
 	return c
+}
+
+// WithEarlier returns the context for a later round of a call. If the call is idempotent, the router then repeats no write that needs
+// one of the earlier commands. It reads them only after a reply was lost.
+func WithEarlier(ctx context.Context, cmds iter.Seq[redis.Cmder]) context.Context {
+	if !Of(ctx).Idempotent {
+		return ctx
+	}
+	return With(ctx, func(m *Marks) { m.Earlier = cmds })
 }
 
 // marked does with one allocation what context.WithValue would do with two.

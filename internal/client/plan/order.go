@@ -7,6 +7,9 @@ type Use struct {
 	Keys    []string // sorted and distinct, for Due
 	AllKeys bool     // as for FLUSHDB and DBSIZE
 	Writes  bool
+	// Depends marks a write whose effect depends on the data that it finds, as that of RPUSH or SUNIONSTORE does. It must not be
+	// repeated without the earlier writes to its keys. Any other write, such as SET or DEL, has the same effect each time.
+	Depends bool
 }
 
 // Uses collects the Use of several commands. The zero value is empty.
@@ -38,6 +41,11 @@ func (us *Uses) Conflict(u Use) bool {
 	return (u.AllKeys && conflicts(us.some)) || slices.ContainsFunc(u.Keys, func(key string) bool { return conflicts(max(us.all, us.keys[key])) })
 }
 
+// Precede reports whether u needs one of the commands, which are earlier writes of its call, to run again if it does. Otherwise
+// `DEL k; RPUSH k x` could leave x twice, and `SADD a x; SUNIONSTORE b a; DEL a` could leave b empty. No repetition of the whole
+// call would do that.
+func (us *Uses) Precede(u Use) bool { return u.Depends && us.Conflict(u) }
+
 // An Attempted is a command of a pipeline after at least one attempt.
 type Attempted struct {
 	Use
@@ -45,6 +53,9 @@ type Attempted struct {
 	Lost bool // it has no reply, so it may have run, or may still run
 
 	Repeats bool // it is a lost write that the caller lets run twice, and that is about to be sent again
+	// Resumes marks a command with Repeats whose latest attempt has not run, or is still to come. Any write that has run ahead of
+	// it has been repeated itself.
+	Resumes bool
 }
 
 // maxPasses limits the passes of OutOfOrder. A chain of writes that each share one key with the next would need one for each link.
@@ -54,6 +65,7 @@ const maxPasses = 4
 // later command that has run, or with any other write that is lost and not repeated. A lost read has no effect that anybody sees.
 //
 // Lost writes that are all repeated run in their order once more. Any other command before them fails, because it could follow their first attempt.
+// A write that has its reply is never repeated, so a lost write that needs it fails too: see Uses.Precede.
 //
 // Nothing is held back before a refusal. An implicit MULTI would avoid these failures, but would cost every quiet pipeline round trips
 // and CPU time.
@@ -77,7 +89,7 @@ func OutOfOrder(cmds []Attempted) []bool {
 // outOfOrder is OutOfOrder, if all commands with the field Repeats are really repeated.
 func outOfOrder(cmds []Attempted) []bool {
 	fails := make([]bool, len(cmds))
-	var later, repeated, earlier Uses
+	var later, repeated, earlier, done Uses
 	for i, c := range slices.Backward(cmds) {
 		fails[i] = later.Conflict(c.Use) || (!c.Repeats && repeated.Conflict(c.Use))
 		if c.Repeats {
@@ -87,7 +99,10 @@ func outOfOrder(cmds []Attempted) []bool {
 		}
 	}
 	for i, c := range cmds {
-		fails[i] = fails[i] || earlier.Conflict(c.Use)
+		fails[i] = fails[i] || earlier.Conflict(c.Use) || (c.Repeats && !c.Resumes && done.Precede(c.Use))
+		if c.Ran && c.Writes {
+			done.Add(c.Use)
+		}
 		if c.Lost && c.Writes && !c.Repeats {
 			earlier.Add(c.Use)
 		}

@@ -7,10 +7,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// parseUse reads "get" or "set", and then one letter for each key, * for all keys, or - for none.
+// parseUse reads "get", "set" or "push", which depends on its data, and then one letter for each key, * for all keys, or - for none.
 func parseUse(line string) Use {
 	words := strings.Fields(line)
-	return Use{Writes: words[0] == "set", AllKeys: words[1] == "*", Keys: strings.Split(strings.Trim(words[1], "*-"), "")}
+	return Use{Writes: words[0] != "get", Depends: words[0] == "push", AllKeys: words[1] == "*", Keys: strings.Split(strings.Trim(words[1], "*-"), "")}
 }
 
 func TestOutOfOrder(t *testing.T) {
@@ -36,6 +36,15 @@ func TestOutOfOrder(t *testing.T) {
 		"get * ?; get a ran":     false,
 		"set * lost; set a ?":    true,
 
+		"set a ran; set a lost repeats ?":                       false,
+		"set a ran; push a lost repeats ?":                      true,
+		"set a ran; push a lost repeats resumes ?":              false,
+		"set b ran; push a lost repeats ?":                      false,
+		"get a ran; push a lost repeats ?":                      false,
+		"set a lost repeats; push a lost repeats ?":             false,
+		"set a ran; push ab lost repeats; set a lost repeats ?": true,
+		"set a ran; set b lost repeats ?; push ab lost repeats": true,
+
 		"set a lost repeats ?; set a lost repeats":              false,
 		"set a lost repeats; set a lost repeats ?":              false,
 		"set a lost repeats; get a lost ?":                      false,
@@ -51,7 +60,7 @@ func TestOutOfOrder(t *testing.T) {
 		var cmds []Attempted
 		for line := range strings.SplitSeq(pipeline, ";") {
 			cmds = append(cmds, Attempted{Use: parseUse(line), Ran: strings.Contains(line, "ran"), Lost: strings.Contains(line, "lost"),
-				Repeats: strings.Contains(line, "repeats")})
+				Repeats: strings.Contains(line, "repeats"), Resumes: strings.Contains(line, "resumes")})
 		}
 		before, _, _ := strings.Cut(pipeline, "?")
 		require.Equal(t, fails, OutOfOrder(cmds)[strings.Count(before, ";")], pipeline)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,50 +17,6 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
-var jobsKey = harness.KeyOn(0, "jobs")
-
-// A taking is a way to remove the first job of jobsKey.
-type taking func(ctx context.Context, c redis.Cmdable) (job any, err error)
-
-func rangeAndTrim(ctx context.Context, p redis.Pipeliner) (any, error) {
-	first := p.LIndex(ctx, jobsKey, 0)
-	p.LTrim(ctx, jobsKey, 1, -1)
-	_, err := p.Exec(ctx)
-	return first.Val(), err
-}
-
-var takings = map[string]taking{
-	"LPOP": func(ctx context.Context, c redis.Cmdable) (any, error) { return c.LPop(ctx, jobsKey).Result() },
-	"BLMOVE": func(ctx context.Context, c redis.Cmdable) (any, error) {
-		return c.BLMove(ctx, jobsKey, harness.KeyOn(0, "taken"), "left", "left", 0).Result()
-	},
-	"pop in a transaction": func(ctx context.Context, c redis.Cmdable) (any, error) {
-		p := c.TxPipeline()
-		job := p.LPop(ctx, jobsKey)
-		p.Incr(ctx, harness.KeyOn(0, "count"))
-		_, err := p.Exec(ctx)
-		return job.Val(), err
-	},
-	"read and trim in a transaction": func(ctx context.Context, c redis.Cmdable) (any, error) { return rangeAndTrim(ctx, c.TxPipeline()) },
-	"read and trim in a pipeline":    func(ctx context.Context, c redis.Cmdable) (any, error) { return rangeAndTrim(ctx, c.Pipeline()) },
-	"script": func(ctx context.Context, c redis.Cmdable) (any, error) {
-		return c.Eval(ctx, "return redis.call('lpop', KEYS[1])", []string{jobsKey}).Result()
-	},
-}
-
-// withJobs runs a test for each taking. That has taken the job "1", and the next one is "2".
-func withJobs(t *testing.T, test func(c *harness.Cluster, take taking)) {
-	for name, take := range takings {
-		t.Run(name, func(t *testing.T) {
-			harness.Embedded(t, func(c *harness.Cluster) {
-				require.NoError(c.T, c.Client.RPush(c.Context(), jobsKey, 1, 2, 3).Err())
-				requireJob(c, "1")(take(c.Context(), c.Client))
-				test(c, take)
-			})
-		})
-	}
-}
-
 func requireJob(c *harness.Cluster, want string) func(any, error) {
 	return func(job any, err error) {
 		assert.NoError(c.T, err)
@@ -72,64 +27,6 @@ func requireJob(c *harness.Cluster, want string) func(any, error) {
 // stallFirst lets the first master stand still for d.
 func stallFirst(c *harness.Cluster, d time.Duration) {
 	time.AfterFunc(d, c.PauseNodes(c.Masters()[0]))
-}
-
-func TestPopOutlastsItsDeadlineWhileItsNodeStalls(t *testing.T) {
-	withJobs(t, func(c *harness.Cluster, take taking) {
-		stallFirst(c, 3*time.Second)
-		requireJob(c, "2")(take(c.Within(250*time.Millisecond), c.Client))
-	})
-}
-
-func TestPopThroughABridgeOutlastsItsDeadline(t *testing.T) {
-	withJobs(t, func(c *harness.Cluster, take taking) {
-		bridge := redis.NewClient(c.Client.RedisOptions())
-		defer bridge.Close()
-		stallFirst(c, 3*time.Second)
-		requireJob(c, "2")(take(c.Within(250*time.Millisecond), bridge))
-	})
-}
-
-func TestPopOfANodeClientOutlastsItsDeadline(t *testing.T) {
-	withJobs(t, func(c *harness.Cluster, take taking) {
-		node, err := c.Client.MasterForKey(c.Context(), jobsKey)
-		require.NoError(c.T, err)
-		require.NoError(c.T, node.Ping(c.Context()).Err())
-		stallFirst(c, 2*time.Second)
-		requireJob(c, "2")(take(c.Within(250*time.Millisecond), node))
-	})
-}
-
-func TestCloseWaitsForTheReplyToAPop(t *testing.T) {
-	withJobs(t, func(c *harness.Cluster, take taking) {
-		stallFirst(c, time.Second)
-		c.Callers.Go(func() { requireJob(c, "2")(take(c.Context(), c.Client)) })
-		synctest.Wait()
-		c.Callers.Go(func() {
-			began := time.Now()
-			assert.ErrorIs(c.T, c.Client.GetEx(c.Context(), harness.KeyOn(0, "k"), time.Hour).Err(), slotmesh.ErrClosed)
-			assert.Zero(c.T, time.Since(began), "another call does not wait")
-		})
-		synctest.Wait()
-		require.NoError(c.T, c.Client.Close())
-	})
-}
-
-func TestCloseWaitsForThePopOfANodeClient(t *testing.T) {
-	withJobs(t, func(c *harness.Cluster, take taking) {
-		node, err := c.Client.MasterForKey(c.Context(), jobsKey)
-		require.NoError(c.T, err)
-		require.NoError(c.T, node.Ping(c.Context()).Err())
-		stallFirst(c, time.Second)
-		c.Callers.Go(func() {
-			requireJob(c, "2")(take(c.Context(), node))
-			_, err := take(c.Context(), node)
-			assert.ErrorIs(c.T, err, redis.ErrClosed)
-		})
-		synctest.Wait()
-		require.NoError(c.T, c.Client.Close())
-		c.Callers.Wait()
-	})
 }
 
 func TestCloseLosesNoElementOfAWaitingPopOfANodeClient(t *testing.T) {
@@ -229,39 +126,16 @@ func (suffixHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proc
 
 func TestCloseWaitsForAScriptThatHasReturnedOnlyNumbers(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
-		take := func() (any, error) {
-			return c.Client.Eval(c.Context(), "return redis.call('lpop', KEYS[1]) or 0", []string{jobsKey}).Result()
-		}
+		digest := unseen(c, "return redis.call('lpop', KEYS[1]) or -1")
+		take := func() (any, error) { return c.Client.EvalSha(c.Context(), digest, []string{jobsKey}).Result() }
 		empty, err := take()
 		require.NoError(c.T, err)
-		require.EqualValues(c.T, 0, empty)
+		require.EqualValues(c.T, -1, empty)
 		require.NoError(c.T, c.Client.RPush(c.Context(), jobsKey, "job").Err())
 		stallFirst(c, time.Second)
 		c.Callers.Go(func() { requireJob(c, "job")(take()) })
 		synctest.Wait()
 		require.NoError(c.T, c.Client.Close())
-	})
-}
-
-func TestTransactionThatClaimsDataOutlastsItsDeadline(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
-		require.NoError(c.T, c.Client.ZAdd(c.Context(), jobsKey, redis.Z{Member: "job"}).Err())
-		ctx := c.Within(250 * time.Millisecond)
-		require.NoError(c.T, c.Client.Watch(ctx, func(tx *redis.Tx) error {
-			due := tx.ZRange(ctx, jobsKey, 0, 0).Val()
-			stallFirst(c, time.Second)
-			_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.ZRem(ctx, jobsKey, due[0]).Err() })
-			return err
-		}, jobsKey))
-
-		counter := harness.KeyOn(0, "counter")
-		require.NoError(c.T, c.Client.Set(c.Context(), counter, 7, 0).Err())
-		stallFirst(c, time.Second)
-		ctx, p := c.Within(250*time.Millisecond), c.Client.TxPipeline()
-		count := p.Get(ctx, counter)
-		p.Set(ctx, counter, 0, 0)
-		_, err := p.Exec(ctx)
-		requireJob(c, "7")(count.Val(), err)
 	})
 }
 
@@ -298,16 +172,72 @@ func TestCloseEndsPopsWithinItsLimits(t *testing.T) {
 	}
 }
 
-func TestIdempotentHidesNoLostPop(t *testing.T) {
-	withJobs(t, func(c *harness.Cluster, take taking) {
-		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Key: jobsKey}, Kind: clustertest.ResetReply})
-		job, err := take(slotmesh.Idempotent(c.Context()), c.Client)
-		if strings.Contains(c.T.Name(), "script") {
-			requireJob(c, "3")(job, err) // only the caller can know whether a script may run twice
-		} else {
-			require.Equal(c.T, slotmesh.Unknown, slotmesh.OutcomeOf(err), "%v", err)
-		}
+// Only the caller can know whether a script may run twice, unless its source shows a pop.
+func TestIdempotentRepeatsAScriptThatMayRemoveData(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		const resetOnce = "local old = redis.call('get', KEYS[1]) redis.call('set', KEYS[1], 'new') return old or 'none'"
+		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "eval"}, Kind: clustertest.ResetReply})
+		requireJob(c, "new")(c.Client.Eval(slotmesh.Idempotent(c.Context()), resetOnce, []string{counterKey}).Result())
 	})
+}
+
+// unseen loads a script past the client, as another process of a fleet does, and returns its digest.
+func unseen(c *harness.Cluster, source string) string {
+	digest, err := c.Connect().ScriptLoad(c.Context(), source).Result()
+	require.NoError(c.T, err)
+	return digest
+}
+
+func TestReplyZeroDoesNotShowThatAScriptTakesNothing(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		digest := unseen(c, "return redis.call('lpop', KEYS[1]) or 0")
+		require.EqualValues(c.T, 0, c.Client.EvalSha(c.Context(), digest, []string{jobsKey}).Val())
+		require.NoError(c.T, c.Client.RPush(c.Context(), jobsKey, "job").Err())
+		stallFirst(c, time.Second)
+		requireJob(c, "job")(c.Client.EvalSha(c.Within(250*time.Millisecond), digest, []string{jobsKey}).Result())
+	})
+}
+
+func TestCloseWaitsForNoScriptThatKeepsItsData(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		touch := redis.NewScript("redis.call('expire', KEYS[1], 60) return redis.call('get', KEYS[1]) or 'none'")
+		require.NoError(c.T, touch.Run(c.Context(), c.Client, []string{counterKey}).Err())
+		node := masterOfJobs(c, c.Client)
+		c.PauseNodes(c.Masters()[0])
+		for _, via := range []redis.Scripter{c.Client, node} {
+			c.Callers.Go(func() { assert.Error(c.T, touch.Run(c.Context(), via, []string{counterKey}).Err()) })
+		}
+		synctest.Wait()
+		began := time.Now()
+		require.NoError(c.T, c.Client.Close())
+		require.Zero(c.T, time.Since(began))
+		c.Callers.Wait()
+	})
+}
+
+func TestWithWriteGraceSetsTheWaitOfOneCall(t *testing.T) {
+	const deadline = 250 * time.Millisecond
+	for name, call := range map[string]func(context.Context, redis.Cmdable) error{
+		"write":        func(ctx context.Context, c redis.Cmdable) error { return c.Incr(ctx, counterKey).Err() },
+		"pop":          func(ctx context.Context, c redis.Cmdable) error { return c.LPop(ctx, jobsKey).Err() },
+		"blocking pop": func(ctx context.Context, c redis.Cmdable) error { return c.BLPop(ctx, 0, jobsKey).Err() },
+	} {
+		for _, grace := range []time.Duration{-1, 0, 20 * time.Millisecond, 2 * time.Second} {
+			t.Run(fmt.Sprint(name, "/", grace), func(t *testing.T) {
+				harness.Embedded(t, func(c *harness.Cluster) {
+					for _, client := range []redis.Cmdable{c.Connect(c.Direct), clusterClient(c, true), masterOfJobs(c, c.Client)} {
+						require.NoError(c.T, c.Client.RPush(c.Context(), jobsKey, "job").Err())
+						require.NoError(c.T, call(c.Context(), client))
+						resume, began := c.PauseNodes(c.Masters()[0]), time.Now()
+						require.Equal(c.T, slotmesh.Unknown, slotmesh.OutcomeOf(call(slotmesh.WithWriteGrace(c.Within(deadline), grace), client)))
+						require.InDelta(c.T, deadline+max(0, grace), time.Since(began), float64(10*time.Millisecond))
+						resume()
+						time.Sleep(2 * time.Second)
+					}
+				})
+			})
+		}
+	}
 }
 
 func TestOnlyPopsOutlastTheirDeadlines(t *testing.T) {
@@ -322,8 +252,9 @@ func TestOnlyPopsOutlastTheirDeadlines(t *testing.T) {
 		connect func(c *harness.Cluster) *slotmesh.Client
 		takes   time.Duration
 	}{
-		"counter":      {call: script(harness.IncrementScript), takes: deadline + writeGrace},
-		"rate limiter": {call: script("return {1, 9, '0.5'}"), takes: deadline + writeGrace},
+		"counter":                    {call: script(harness.IncrementScript), takes: deadline + writeGrace},
+		"rate limiter":               {call: script("redis.call('set', KEYS[1], redis.call('get', KEYS[1]) or 1) return {1, 9, '0.5'}"), takes: deadline + writeGrace},
+		"script that keeps its data": {call: script("redis.call('expire', KEYS[1], 9) return redis.call('get', KEYS[1]) or 'none'"), takes: deadline + writeGrace},
 		"read and delete of another key": {takes: deadline + writeGrace, call: func(ctx context.Context, c *slotmesh.Client) error {
 			_, err := c.Pipelined(ctx, func(p redis.Pipeliner) error { p.HGetAll(ctx, key); return p.Del(ctx, other).Err() })
 			return err

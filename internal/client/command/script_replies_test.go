@@ -1,4 +1,4 @@
-package scripts
+package command
 
 import (
 	"strings"
@@ -12,6 +12,9 @@ func TestOnlyNumbersAndStatusesMakeAScriptShort(t *testing.T) {
 		":1":                              numbers,
 		"+OK":                             numbers,
 		"*4 :1 :9 $2 -1 $6 0.0167":        numbers,
+		"*2 :0 :5":                        numbers,
+		":0":                              nothing,
+		"*2 :0 :0":                        nothing,
 		"_":                               nothing,
 		"*0":                              nothing,
 		"$0 ":                             nothing,
@@ -25,14 +28,19 @@ func TestOnlyNumbersAndStatusesMakeAScriptShort(t *testing.T) {
 		"*99" + strings.Repeat(" :1", 99): data,
 	} {
 		reply := []byte(strings.ReplaceAll(lines, " ", "\r\n") + "\r\n")
-		var first, later ShortReplies
-		first.Note("script", reply)
-		require.Equal(t, want == numbers, first.Has("script"), lines)
-		require.False(t, first.Has("another"))
-
-		for _, r := range [][]byte{[]byte(":1\r\n"), reply, []byte(":1\r\n")} {
-			later.Note("script", r)
+		call, _ := judged(nil, "evalsha", "abc", 0)
+		isShort := func(replies ...[]byte) bool {
+			var j Judge
+			for _, r := range replies {
+				j.NoteReply(call, r)
+			}
+			_, other := judged(&j, "evalsha", "def", 0)
+			require.NotZero(t, other&SuspectedPop)
+			_, traits := judged(&j, "evalsha", "abc", 0)
+			require.True(t, traits.DelaysClose())
+			return !traits.OutlastsContext()
 		}
-		require.Equal(t, want != data, later.Has("script"), lines)
+		require.Equal(t, want == numbers, isShort(reply), lines)
+		require.Equal(t, want != data, isShort([]byte(":1\r\n"), reply, []byte(":1\r\n")), lines)
 	}
 }
