@@ -76,7 +76,7 @@ func TestBulkLoadTakesFewRounds(t *testing.T) {
 		"lpush feed%d x;ltrim feed%[1]d 0 99;expire feed%[1]d 9": {1, 1},
 		"zadd later 1 job%d;lrem running 1 job%[1]d":             {2, 2},
 		"zadd {%d}:done 1 x;lrem {%[1]d}:running 1 x":            {2, maxRounds},
-		"rpush {%d}:events x;incr {%[1]d}:count":                 {2, maxRounds},
+		"rpush {%d}:events x;incr {%[1]d}:count":                 {maxRounds, maxRounds},
 	} {
 		for n, users := range []int{10_000, 50} {
 			rows := make([]string, 10_000)

@@ -41,7 +41,7 @@ func TestLearnedCommand(t *testing.T) {
 			query, _ := counted(test.reply, false, nil)
 			info, err := new(Learned).Lookup(t.Context(), test.args, query)
 			require.NoError(t, err)
-			require.Equal(t, &test.want, info)
+			require.Equal(t, test.want.asUnknown(), info)
 			keys, err := info.AppendKeys(nil, test.args)
 			require.NoError(t, err)
 			require.Equal(t, test.keys, keys)

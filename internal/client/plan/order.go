@@ -53,8 +53,8 @@ type Attempted struct {
 	Lost bool // it has no reply, so it may have run, or may still run
 
 	Repeats bool // it is a lost write that the caller lets run twice, and that is about to be sent again
-	// Resumes marks a command with Repeats whose latest attempt has not run, or is still to come. Any write that has run ahead of
-	// it has been repeated itself.
+	// Resumes marks a lost write that was allowed to repeat in an earlier round. Any write that it needs, and that has run since,
+	// was repeated too.
 	Resumes bool
 }
 
@@ -99,7 +99,7 @@ func outOfOrder(cmds []Attempted) []bool {
 		}
 	}
 	for i, c := range cmds {
-		fails[i] = fails[i] || earlier.Conflict(c.Use) || (c.Repeats && !c.Resumes && done.Precede(c.Use))
+		fails[i] = fails[i] || earlier.Conflict(c.Use) || (c.Lost && !c.Resumes && done.Precede(c.Use))
 		if c.Ran && c.Writes {
 			done.Add(c.Use)
 		}
