@@ -23,8 +23,8 @@ import (
 
 var jobsKey, counterKey = harness.KeyOn(0, "jobs"), harness.KeyOn(0, "counter")
 
-// A pop takes the first job of jobsKey, or the value of counterKey. The reply to its first command has what it has taken.
-type pop struct {
+// A popCase takes the first job of jobsKey, or the value of counterKey. The reply to its first command has what it has taken.
+type popCase struct {
 	cmds [][]any
 	form popForm
 }
@@ -40,7 +40,7 @@ const (
 var (
 	firstJob, trimJobs = []any{"lindex", jobsKey, 0}, []any{"ltrim", jobsKey, 1, -1}
 
-	pops = map[string]pop{
+	pops = map[string]popCase{
 		"LPOP":                           {cmds: [][]any{{"lpop", jobsKey}}},
 		"BLMOVE":                         {cmds: [][]any{{"blmove", jobsKey, harness.KeyOn(0, "taken"), "left", "left", 0}}},
 		"SET with GET":                   {cmds: [][]any{{"set", counterKey, 0, "get"}}},
@@ -126,7 +126,7 @@ var popInterfaces = map[string]func(c *harness.Cluster, form popForm) popSender{
 type taking func(ctx context.Context, stall func()) (job any, err error)
 
 // withPops runs a test for each pop and each interface. That pop has already taken "1", and will next take "2".
-func withPops(t *testing.T, test func(c *harness.Cluster, p pop, take taking)) {
+func withPops(t *testing.T, test func(c *harness.Cluster, p popCase, take taking)) {
 	for via, connect := range popInterfaces {
 		for name, p := range pops {
 			if p.form == popInWatch && strings.HasPrefix(via, "batch") {
@@ -155,13 +155,13 @@ func withPops(t *testing.T, test func(c *harness.Cluster, p pop, take taking)) {
 }
 
 func TestPopOutlastsItsDeadlineWhileItsNodeStalls(t *testing.T) {
-	withPops(t, func(c *harness.Cluster, _ pop, take taking) {
+	withPops(t, func(c *harness.Cluster, _ popCase, take taking) {
 		requireJob(c, "2")(take(c.Within(250*time.Millisecond), func() { stallFirst(c, 2*time.Second) }))
 	})
 }
 
 func TestCloseWaitsForTheReplyToAPop(t *testing.T) {
-	withPops(t, func(c *harness.Cluster, _ pop, take taking) {
+	withPops(t, func(c *harness.Cluster, _ popCase, take taking) {
 		c.Callers.Go(func() {
 			requireJob(c, "2")(take(c.Context(), func() { stallFirst(c, time.Second) }))
 			_, err := take(c.Context(), func() {})
@@ -180,7 +180,7 @@ func TestCloseWaitsForTheReplyToAPop(t *testing.T) {
 }
 
 func TestIdempotentHidesNoLostPop(t *testing.T) {
-	withPops(t, func(c *harness.Cluster, p pop, take taking) {
+	withPops(t, func(c *harness.Cluster, p popCase, take taking) {
 		_, err := take(slotmesh.Idempotent(c.Context()), func() {
 			last := "exec"
 			if p.form == popInPipeline {
