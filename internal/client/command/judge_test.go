@@ -93,6 +93,7 @@ func TestScriptIsJudgedByItsSource(t *testing.T) {
 		`local v = redis.call('get', KEYS[1]) redis.call('del', unpack(KEYS))`:   undecided,
 		`local v = redis.call('hgetall', k) redis.call('rename', other, k)`:      undecided,
 		`for i = 1, 9 do redis.call('del', k) v = redis.call('get', k) end`:      undecided,
+		`local n = redis.call('get', k) redis.call('incrby', k, -n) return n`:    undecided,
 		`return redis.call(unpack(ARGV))`:                                        undecided,
 		`return redis.call('l' .. 'pop', KEYS[1])`:                               undecided,
 		`return redis.call('\108pop', KEYS[1])`:                                  undecided,

@@ -79,11 +79,11 @@ const countingReads = `
 	smismember strlen touch ttl type xlen zcard zcount zintercard zlexcount zrank zrevrank
 `
 
-// addingWrites lists the writes that leave the stored data in place: they add to it, count, or set a time to live. A script that
-// reads a key and then runs one of these on it is no pop.
+// addingWrites lists the writes that leave the stored data in place: they add to it, or set a time to live. A script that reads a key
+// and then runs one of these on it is no pop. INCRBY is not among them, because scripts drain a counter with a negative number.
 const addingWrites = `
-	append expire expireat getex hexpire hexpireat hgetex hincrby hincrbyfloat hpersist hpexpire hpexpireat hsetnx incr incrby incrbyfloat
-	linsert lpush lpushx msetnx persist pexpire pexpireat pfadd rpush rpushx sadd setnx xadd zincrby
+	append expire expireat getex hexpire hexpireat hgetex hpersist hpexpire hpexpireat hsetnx incr linsert lpush lpushx msetnx persist
+	pexpire pexpireat pfadd rpush rpushx sadd setnx xadd
 `
 
 // assigningWrites lists the writes that set or delete what their arguments name, whatever the key has held. A sequence of them leaves
