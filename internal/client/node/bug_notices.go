@@ -12,7 +12,7 @@ type BugNotices struct{ crash, cutScripts sync.Once }
 func (n *BugNotices) NoteCrash() {
 	n.crash.Do(func() {
 		slog.Warn("slotmesh: reads do not share connections, because over TLS a large value could crash this server if it is Valkey",
-			"remedy", "upgrade to Valkey "+mendedValkeys+", or set slotmesh.Options.SmallValues if no value exceeds 1 MiB")
+			"remedy", "upgrade to Valkey "+mendedValkeys()+", let the user of a Redis 7.2 run INFO, or set slotmesh.Options.SmallValues if no value exceeds 1 MiB")
 	})
 }
 
@@ -20,6 +20,6 @@ func (n *BugNotices) NoteCrash() {
 func (n *BugNotices) NoteCutScripts() {
 	n.cutScripts.Do(func() {
 		slog.Info("slotmesh: scripts do not share connections, because over TLS this server could lose their replies",
-			"remedy", "use Valkey "+mendedValkeys+", or set slotmesh.Options.SmallValues for scripts that return only numbers")
+			"remedy", "use Valkey "+mendedValkeys()+", or set slotmesh.Options.SmallValues for scripts that return only numbers")
 	})
 }

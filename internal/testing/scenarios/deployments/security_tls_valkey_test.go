@@ -58,7 +58,7 @@ func TestOneLineOfTheLogSaysWhySharingIsOff(t *testing.T) {
 	slog.SetDefault(slog.New(slog.NewTextHandler(&logged, nil)))
 	require.True(t, borrows(t, valkeyThatCrashes, 3, do("get", "long")))
 	require.Equal(t, 1, strings.Count(logged.String(), "do not share connections"))
-	require.Regexp(t, `8\.1\.10 or 9\.1\.2.*SmallValues`, logged.String())
+	require.Regexp(t, `8\.1\.10, 9\.0\.6 or 9\.1\.2.*SmallValues`, logged.String())
 }
 
 // withServer runs a test with a client of a standalone server that is 5 ms away.
