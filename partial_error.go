@@ -75,8 +75,8 @@ type alsoWrapping struct {
 
 func (e alsoWrapping) Unwrap() []error { return []error{e.error, e.second} }
 
-// withKeys is a cause that also has a *batch.PartialError. It does not wrap that one, because SafeToRetry and OutcomeOf would
-// take it for the error of several requests.
+// withKeys is a cause that also has a *batch.PartialError. It does not wrap that one, because each errors.Is would
+// then group all its keys by their causes.
 type withKeys struct {
 	error
 	partial *batch.PartialError

@@ -102,3 +102,36 @@ func TestErrorWrapsItsCauseAndNamesTheFacts(t *testing.T) {
 	require.ErrorContains(t, ErrTooManyRedirects, "too many cluster redirections")
 	require.Equal(t, Unknown, Outcome(0))
 }
+
+// severalFailed is a severalError, such as that of a batch.
+type severalFailed struct {
+	error
+	safe bool
+}
+
+func (e severalFailed) Unwrap() []error   { return []error{e.error} }
+func (e severalFailed) SafeToRetry() bool { return e.safe }
+
+func TestOutermostErrorStatesTheOutcome(t *testing.T) {
+	type stating struct {
+		outcome Outcome
+		wrap    func(error) error
+	}
+	all := []stating{
+		{Unknown, func(err error) error { return &Error{Outcome: Unknown, Err: err} }},
+		{NotExecuted, func(err error) error { return &Error{Outcome: NotExecuted, Err: err} }},
+		{Done, func(err error) error { return &Error{Outcome: Done, Err: err} }},
+		{Unknown, func(err error) error { return severalFailed{err, false} }},
+		{NotExecuted, func(err error) error { return severalFailed{err, true} }},
+		{Unknown, asPartlyRun},
+	}
+	for _, cause := range []error{io.EOF, serverError(loading), asExecuted(serverError(tryAgain))} {
+		for i, outer := range all {
+			for j, inner := range all {
+				err := fmt.Errorf("job: %w", outer.wrap(fmt.Errorf("%w: %w", io.EOF, inner.wrap(cause))))
+				require.Equal(t, outer.outcome, OutcomeOf(err), "%d around %d around %v", i, j, cause)
+				require.Equal(t, outer.outcome == NotExecuted, SafeToRetry(err), "%d around %d around %v", i, j, cause)
+			}
+		}
+	}
+}
