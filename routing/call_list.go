@@ -25,8 +25,11 @@ func (s sender) Commands(n int) dispatch.List {
 func (l *commandList) Set(ctx context.Context, i int, cmds []redis.Cmder) (dispatch.Entry, error) {
 	q := &l.requests[i]
 	err := l.router.fillAlone(ctx, cmds[0], q, l.keys[:0])
+	if err != nil {
+		return dispatch.Entry{}, err
+	}
 	l.copies = l.copies || hasWriter(cmds[0])
-	return dispatch.Entry{Slot: int16(q.slot), Flags: q.flags}, err
+	return dispatch.Entry{Slot: int16(q.slot), Flags: q.flags, Size: command.Size(q.sent)}, nil
 }
 
 func (l *commandList) Send(ctx context.Context, round dispatch.Selection) []error {
@@ -79,7 +82,7 @@ func (l *transactionList) Set(ctx context.Context, i int, cmds []redis.Cmder) (d
 	op := &l.ops[i]
 	op.Tx = command.MarshalAll(cmds)
 	err := l.router.fillTransaction(ctx, op, l.keys[:0], false, nil)
-	return dispatch.Entry{Slot: int16(op.Slot), Flags: op.Flags}, err
+	return dispatch.Entry{Slot: int16(op.Slot), Flags: op.Flags, Size: command.Size(op.sentTx()...)}, err
 }
 
 func (l *transactionList) Send(ctx context.Context, round dispatch.Selection) []error {
