@@ -18,7 +18,7 @@ import (
 )
 
 // pools returns the options of the router's connections. The stream and the factory may be nil.
-func (o *resolvedOptions) pools(dial redis.DialHook, stream *dialer.CredentialStream, factory *nodeFactory) deployment.Pools {
+func (o *resolvedOptions) pools(dial redis.DialHook, stream *dialer.CredentialStream, factory *nodeFactory, closed func() bool) deployment.Pools {
 	login := config.Login{
 		ProviderContext: o.CredentialsProviderContext, Provider: o.CredentialsProvider,
 		Username: o.Username, Password: o.Password, AuthEmptyPassword: o.AuthEmptyPassword,
@@ -28,7 +28,7 @@ func (o *resolvedOptions) pools(dial redis.DialHook, stream *dialer.CredentialSt
 	}
 	common := o.pool(login)
 	common.Handshake.OnConnect = decode.OnConnect(o.OnConnect)
-	common.OnPush = decode.OnPush(o.extra.pushProcessor, o.OnConnect != nil)
+	common.OnPush = decode.OnPush(o.extra.pushProcessor, o.OnConnect != nil, closed)
 	sentinel := o.pool(config.Login{Username: o.SentinelUsername, Password: o.SentinelPassword, AuthEmptyPassword: o.extra.sentinelAuthEmptyPassword})
 
 	pools := deployment.Pools{Node: o.forEachAddr(common, dial), Sentinel: o.forEachAddr(sentinel.ForSentinel(), dial)}

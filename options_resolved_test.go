@@ -70,7 +70,7 @@ func TestResolvedOptionsStayTheSame(t *testing.T) {
 		}))},
 	} {
 		fmt.Fprintf(&got, "# %s\n", c.name)
-		cfg, pools := *c.config, c.pools(nil, nil, nil)
+		cfg, pools := *c.config, c.pools(nil, nil, nil, nil)
 		cfg.Connections = config.Connections{} // the pool has them
 		listFields(&got, "Config", reflect.ValueOf(cfg))
 		listFields(&got, "Pool", reflect.ValueOf(pools.Node(seed[0])))

@@ -14,11 +14,13 @@ import (
 
 // OnPush adapts the PushNotificationProcessor of go-redis to a connection. Only OnConnect can ask a server for push
 // messages, as with CLIENT TRACKING. Without it, the processor is one that go-redis has written into its options.
-func OnPush(processor push.NotificationProcessor, hasOnConnect bool) func(message []byte) {
+//
+// No handler begins once `closed` returns true.
+func OnPush(processor push.NotificationProcessor, hasOnConnect bool, closed func() bool) func(message []byte) {
 	if processor == nil || !hasOnConnect {
 		return nil
 	}
-	return (&pushQueue{processor: processor}).add
+	return (&pushQueue{processor: processor, closed: closed}).add
 }
 
 const (
@@ -36,6 +38,7 @@ const invalidateAll = "*2\r\n$10\r\ninvalidate\r\n_\r\n"
 // puts invalidateAll in their place.
 type pushQueue struct {
 	processor push.NotificationProcessor
+	closed    func() bool
 	decoder   Decoder
 	warn      sync.Once
 
@@ -81,12 +84,12 @@ func (q *pushQueue) run() {
 	}
 }
 
-// take removes the oldest message. If there is none, it returns nil, and the goroutine must end.
+// take removes the oldest message. If there is none or the client is closed, it returns nil, and the goroutine must end.
 func (q *pushQueue) take() (array []byte, isOverflow bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.waiting) == 0 {
-		q.waiting, q.running = nil, false
+	if len(q.waiting) == 0 || q.closed() {
+		q.waiting, q.bytes, q.overflow, q.running = nil, 0, 0, false
 		return nil, false
 	}
 	array, isOverflow = q.waiting[0], q.overflow == 1

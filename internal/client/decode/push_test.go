@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -19,10 +20,10 @@ func (h heldHandler) HandlePushNotification(_ context.Context, _ push.Notificati
 	return nil
 }
 
-func newHeldHandler(t *testing.T) (h heldHandler, invalidate func(key string)) {
+func newHeldHandler(t *testing.T, closed *atomic.Bool) (h heldHandler, invalidate func(key string)) {
 	h, processor := make(heldHandler), push.NewProcessor()
 	require.NoError(t, processor.RegisterHandler("invalidate", h, false))
-	onPush := OnPush(processor, true)
+	onPush := OnPush(processor, true, closed.Load)
 	return h, func(key string) {
 		onPush(fmt.Appendf(nil, ">2\r\n$10\r\ninvalidate\r\n*1\r\n$%d\r\n%s\r\n", len(key), key))
 	}
@@ -46,7 +47,7 @@ func (h heldHandler) drain() (keys []any) {
 
 func TestPushesKeepTheirOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, invalidate := newHeldHandler(t)
+		h, invalidate := newHeldHandler(t, new(atomic.Bool))
 		for range 2 {
 			var want []any
 			for i := range 1000 {
@@ -60,7 +61,7 @@ func TestPushesKeepTheirOrder(t *testing.T) {
 
 func TestFullQueueInvalidatesAllKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, invalidate := newHeldHandler(t)
+		h, invalidate := newHeldHandler(t, new(atomic.Bool))
 		const fit = 32
 		long := strings.Repeat("k", maxWaitingPushes/fit)
 		for range 2 {
@@ -79,5 +80,19 @@ func TestFullQueueInvalidatesAllKeys(t *testing.T) {
 			require.Equal(t, fit+1, len(keys))
 			require.Equal(t, []any{nil, "later"}, keys[fit-1:])
 		}
+	})
+}
+
+func TestNoHandlerBeginsOnceTheClientIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var closed atomic.Bool
+		h, invalidate := newHeldHandler(t, &closed)
+		invalidate("running")
+		invalidate("waiting")
+		synctest.Wait()
+		closed.Store(true)
+		require.Equal(t, []any{"running"}, h.drain())
+		invalidate("late")
+		require.Empty(t, h.drain())
 	})
 }

@@ -193,3 +193,6 @@ func (n *notifier) notify() {
 		n.changed = nil
 	}
 }
+
+// Closed reports whether the client is closed.
+func (s *Servers) Closed() bool { return s.life.Closed() }
