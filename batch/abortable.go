@@ -1,47 +1,69 @@
 package batch
 
-import "context"
+import (
+	"context"
+	"runtime"
+	"sync"
+	"weak"
+)
 
 // abortable returns the context for a window of a stream, which `abort` cancels. Call `release` instead if the window has ended.
 //
 // Hooks may go on using their context, for example to copy writes in the background. So with hooks, `release` cancels nothing.
+// Then context.WithCancel does not serve: a parent can last for days, and keeps each child that is never cancelled.
 func abortable(parent context.Context, hooked bool) (ctx context.Context, abort, release func()) {
-	_, endsAnyway := parent.Deadline()
-	if !hooked || endsAnyway {
+	if !hooked {
 		ctx, abort = context.WithCancel(parent)
-		if hooked {
-			return ctx, abort, func() {}
-		}
 		return ctx, abort, abort
 	}
-	// The parent may last as long as the process, and would keep each child of context.WithCancel that is never cancelled.
-	f := &follower{parent: parent}
-	f.Context, f.cancel = context.WithCancelCause(context.WithoutCancel(parent))
-	unlink := context.AfterFunc(parent, f.catchUp)
-	release = func() { unlink() }
-	return f, func() { release(); f.cancel(nil) }, release
+	f := &follower{Context: parent, done: make(chan struct{})}
+	ifUsed := weak.Make(f)
+	stop := context.AfterFunc(parent, func() {
+		if f := ifUsed.Value(); f != nil {
+			f.catchUp()
+		}
+	})
+	unlink := func() { stop() }
+	abort = func() { unlink(); f.end(context.Canceled) }
+	if _, bounded := parent.Deadline(); bounded { // work in the background may rely on the deadline to end
+		return f, abort, func() { runtime.AddCleanup(f, func(unlink func()) { unlink() }, unlink) }
+	}
+	return f, abort, unlink
 }
 
-// A follower is a context that its parent need not know. It notices the parent's cancellation whenever it is used.
-// After `release`, that cancellation does not wake a goroutine that is already waiting.
+// A follower is a context that its parent does not keep alive. It notices the parent's end whenever it is used.
+// Once it is unlinked, that end does not wake a goroutine that is already waiting.
 type follower struct {
-	context.Context
-	cancel context.CancelCauseFunc
-	parent context.Context // has no deadline
+	context.Context // the parent
+
+	once sync.Once
+	done chan struct{}
+	err  error // set before `done` is closed
+}
+
+func (f *follower) end(err error) {
+	f.once.Do(func() {
+		f.err = err
+		close(f.done)
+	})
 }
 
 func (f *follower) catchUp() {
-	if f.parent.Err() != nil {
-		f.cancel(context.Cause(f.parent))
+	if err := f.Context.Err(); err != nil {
+		f.end(err)
 	}
 }
 
 func (f *follower) Done() <-chan struct{} {
 	f.catchUp()
-	return f.Context.Done()
+	return f.done
 }
 
 func (f *follower) Err() error {
-	f.catchUp()
-	return f.Context.Err()
+	select {
+	case <-f.Done():
+		return f.err
+	default:
+		return nil
+	}
 }
