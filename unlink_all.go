@@ -17,7 +17,7 @@ import (
 )
 
 // UnlinkAll deletes the keys that [Client.ScanAll] returns for the same pattern and options, and returns their number. It
-// refuses an empty pattern: pass "*" to delete all keys. It holds one page of the scan in memory, and scans the masters,
+// refuses an empty pattern: pass "*" to delete all keys. It holds two pages of the scan in memory, and scans the masters,
 // whatever ReadFrom is.
 //
 // It is not atomic. A key that exists during the whole call is deleted, even if slots move or masters fail meanwhile. A key that is
@@ -36,40 +36,49 @@ func (c *Client) UnlinkAll(ctx context.Context, match string, opts ...ScanOption
 	if match == "" {
 		return 0, errors.New(`slotmesh: UnlinkAll: empty pattern: pass "*" to delete all keys`)
 	}
-	u := &unlinker{client: c, found: make(map[string]bool)}
-	process := c.hooks.around(u.process, c.routePipeline).process
-	ctx = WithReadFrom(ctx, ReadMaster) // a replica may lack the latest keys
-	for keys, err := range o.pages(ctx, match, process) {
-		if err == nil {
-			err = u.unlinkPage(ctx, keys, process)
-		}
-		if err != nil && u.deleted.Load() > 0 && OutcomeOf(err) != Unknown {
-			err = &Error{Op: "unlink", Slot: routing.AnySlot, Outcome: Unknown, Err: err} // as for any call that has run in part
-		}
-		if err != nil {
-			return u.deleted.Load(), err
-		}
+	u := &unlinker{client: c, scanned: make(map[string]bool), found: make(map[string]bool)}
+	err = u.run(WithReadFrom(ctx, ReadMaster), o, match) // a replica may lack the latest keys
+	if err != nil && u.mayHaveDeleted.Load() && OutcomeOf(err) != Unknown {
+		err = &Error{Op: "unlink", Slot: routing.AnySlot, Outcome: Unknown, Err: err} // as for any call that has run in part
 	}
-	return u.deleted.Load(), nil
+	return u.deleted.Load(), err
 }
 
 // An unlinker comes after the hooks in one call of UnlinkAll. There it sees the names that the servers have for the keys, and it lets
 // no other name be deleted.
 type unlinker struct {
-	client  *Client
-	deleted atomic.Int64
+	client         *Client
+	deleted        atomic.Int64
+	mayHaveDeleted atomic.Bool // `deleted` lacks the deletions whose replies were lost
 
 	mu       sync.Mutex      // a hook may call `next` on another goroutine
-	found    map[string]bool // the keys of the current page, as the servers have returned them
-	returned []string        // its keys as the hooks have returned them
+	scanned  map[string]bool // the keys of the page that is being read, as the servers have returned them
+	found    map[string]bool // the same for the current page, which is the next to be deleted
+	returned []string        // the keys of the current page, as the hooks have returned them
 }
 
 var errNotScanned = errors.New("slotmesh: UnlinkAll: a key of UNLINK is none that SCAN has found: a hook must give both commands the same prefix")
 
+// run deletes each page after it has read the next one. A cursor of Kvrocks names the last key of its page, and skips
+// another key if that one is gone.
+func (u *unlinker) run(ctx context.Context, o *scanOptions, match string) error {
+	process := u.client.hooks.around(u.process, u.client.routePipeline).process
+	var current []string
+	for next, err := range o.pages(ctx, match, process) {
+		if err != nil {
+			return err
+		}
+		if err := unlinkPage(ctx, current, process); err != nil {
+			return err
+		}
+		current = next
+		u.turnPage(current)
+	}
+	return unlinkPage(ctx, current, process)
+}
+
 // unlinkPage passes the deletion of the keys through the hooks.
-func (u *unlinker) unlinkPage(ctx context.Context, keys []string, process redis.ProcessHook) error {
-	u.beginPage(keys)
-	defer u.endPage()
+func unlinkPage(ctx context.Context, keys []string, process redis.ProcessHook) error {
 	if len(keys) == 0 {
 		return nil
 	}
@@ -80,17 +89,12 @@ func (u *unlinker) unlinkPage(ctx context.Context, keys []string, process redis.
 	return process(ctx, redis.NewIntCmd(ctx, args...))
 }
 
-func (u *unlinker) beginPage(keys []string) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.returned = keys
-}
-
-func (u *unlinker) endPage() {
+// turnPage makes the page that was read last the current one.
+func (u *unlinker) turnPage(returned []string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	clear(u.found)
-	u.returned = nil
+	u.found, u.scanned, u.returned = u.scanned, u.found, returned
 }
 
 // process sends a command that has passed the hooks.
@@ -106,7 +110,7 @@ func (u *unlinker) process(ctx context.Context, cmd redis.Cmder) error {
 		u.mu.Lock()
 		defer u.mu.Unlock()
 		for _, key := range keys {
-			u.found[key] = true
+			u.scanned[key] = true
 		}
 	}
 	return err
@@ -122,6 +126,9 @@ func (u *unlinker) unlink(ctx context.Context, cmd redis.Cmder) error {
 		return err
 	}
 	u.deleted.Add(results.Count())
+	if OutcomeOf(err) != NotExecuted {
+		u.mayHaveDeleted.Store(true)
+	}
 	if count, ok := cmd.(*redis.IntCmd); ok {
 		count.SetVal(results.Count())
 	}

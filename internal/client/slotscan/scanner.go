@@ -18,7 +18,7 @@
 //   - A master is replaced, restarts or gets a new config epoch while it is scanned. It is scanned again. If that
 //     happens three times, or the ACL forbids SCAN, all remaining slots are read with GETKEYSINSLOT.
 //   - The pattern contains a whole hash tag, as in {user:1}:*. Only that slot is read, or its master is scanned if the
-//     slot has more than 10,000 keys.
+//     slot has more than 10,000 keys, or if only the server can match them: see needsServer.
 //
 // A server without cluster mode gets no CLUSTER commands. There Scan also accepts the
 // cursors of the server, and returns most large ones unchanged. A client without slots passes a COUNT below 500 on.
@@ -33,7 +33,7 @@
 // GETKEYSINSLOT blocks its server: on Redis 7.0, it took 120 ms for a slot with a million keys.
 //
 // A scan fails at a slot whose migration was aborted on the target with CLUSTER SETSLOT STABLE, unless the target still shows
-// the keys that it has received.
+// the keys that it has received. It also fails at a moving slot whose keys only the server can match.
 //
 // A server's cursor does not fit into ours on Kvrocks, if a master has more than about 268 million keys, or if a slot of Valkey
 // or of Redis from 7.4 has more than about 2 million. In a cluster, another client can continue such a scan only slot by slot, and
@@ -194,7 +194,7 @@ func (c *call) step(ctx context.Context, n int) error {
 	return err
 }
 
-// A refusal is the error of a command that a node does not know or permit.
+// A refusal rules out one way to read the keys. It is usually the error of a command that a node does not know or permit.
 type refusal struct{ error }
 
 func (r refusal) Unwrap() error { return r.error }

@@ -48,3 +48,20 @@ func TestMatchDoesNotBacktrackExponentially(t *testing.T) {
 	require.False(t, Match(pattern, name))
 	require.True(t, Match(pattern, append(name, '!')))
 }
+
+func TestSignMattersOnlyIfARangeEndsOutsideASCII(t *testing.T) {
+	for _, tc := range []struct {
+		pattern, name    string
+		unsigned, signed bool
+	}{
+		{"[a-z]", "b", true, true},
+		{"[a-z]", "\xc3", false, false},
+		{"[\xa0-\xc3]", "\xb0", true, true},
+		{"[a-\xc3]", "b", true, false},
+		{"[a-\xc3]", "7", false, true},
+		{"[^\xc3-a]", "7", true, false},
+	} {
+		require.Equal(t, tc.unsigned, Match([]byte(tc.pattern), []byte(tc.name)), "%q %q", tc.pattern, tc.name)
+		require.Equal(t, tc.signed, MatchSigned([]byte(tc.pattern), []byte(tc.name)), "%q %q", tc.pattern, tc.name)
+	}
+}

@@ -200,6 +200,77 @@ func TestFailedUnlinkAllReturnsTheConfirmedCount(t *testing.T) {
 	})
 }
 
+func TestUnlinkAllThatHasRunInPartIsNotSafeToRetry(t *testing.T) {
+	for name, losesReplies := range map[string]bool{"confirmed": false, "unconfirmed": true} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				setNumbered(c, "old:", 300)
+				client := beforeUnlink(c, func(n int) error {
+					for _, master := range c.Masters() {
+						if n == 1 && losesReplies {
+							c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Addr: master, Command: "unlink"}, Kind: clustertest.ResetReply})
+						} else if n == 2 {
+							c.AnswerAll(clustertest.Selector{Addr: master, Command: "unlink"}, "CLUSTERDOWN The cluster is down")
+						}
+					}
+					return nil
+				})
+				_, err := client.UnlinkAll(c.Context(), "old:*", slotmesh.WithScanCount(10))
+				require.ErrorContains(c.T, err, "CLUSTERDOWN")
+				require.Less(c.T, c.Client.DBSize(c.Context()).Val(), int64(300))
+				require.Equal(c.T, slotmesh.Unknown, slotmesh.OutcomeOf(err))
+				require.False(c.T, slotmesh.SafeToRetry(err))
+			})
+		})
+	}
+}
+
+// A cursor of Kvrocks skips a key if the last key of its page is gone.
+func TestUnlinkAllKeepsTheKeysOfAPageUntilItsCursorIsUsed(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		setNumbered(c, "old:", 300)
+		client, checked := c.Connect(), 0
+		var last []string
+		client.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+			scan, isScan := cmd.(*redis.ScanCmd)
+			if !isScan {
+				return next(ctx, cmd)
+			}
+			for _, key := range last {
+				require.EqualValues(c.T, 1, c.Client.Exists(c.Context(), key).Val())
+				checked++
+			}
+			err := next(ctx, cmd)
+			last, _ = scan.Val()
+			return err
+		}))
+		n, err := client.UnlinkAll(c.Context(), "old:*", slotmesh.WithScanCount(10))
+		require.NoError(c.T, err)
+		require.EqualValues(c.T, 300, n)
+		require.Positive(c.T, checked)
+	})
+}
+
+// Whether "b" or "7" lies between "a" and the first byte of "ü" depends on the server's processor.
+func TestUnlinkAllLeavesARangeOutsideASCIIToTheServer(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		ctx, slot := c.Context(), c.NewSlot()
+		prefix := harness.KeyIn(slot, "")
+		all, pattern := []string{prefix + "bob", prefix + "7"}, prefix+"[a-ü]*"
+		require.NoError(c.T, c.Client.MSet(ctx, all[0], 1, all[1], 1).Err())
+		matching := c.Client.Keys(ctx, pattern).Val()
+		require.Len(c.T, matching, 1)
+		_, err := c.Client.UnlinkAll(ctx, pattern)
+		require.NoError(c.T, err)
+		require.ElementsMatch(c.T, all, append(c.Client.Keys(ctx, prefix+"*").Val(), matching...))
+
+		c.OpenSlot(slot, 0)
+		n, err := c.Client.UnlinkAll(ctx, pattern)
+		require.ErrorContains(c.T, err, "outside ASCII")
+		require.Zero(c.T, n)
+	})
+}
+
 // unlinkAll deletes the first of the keys, and the keys of the other groups that end in the same way.
 func (c *caller) unlinkAll(ctx context.Context, keys []*trackedKey, _ []batch.Option) {
 	suffix := keys[0].name[strings.Index(keys[0].name, "model:"):]
