@@ -63,8 +63,9 @@ func (c *Client) RedisOptions() *redis.Options {
 //	rdb := redis.NewClusterClient(client.RedisClusterOptions())
 //
 // rdb sees one master, which stands for the whole cluster. So ForEachMaster and ForEachShard call their function once. On that node
-// client, SCAN, FLUSHDB and PING cover all shards. A node client refuses what it cannot do as addressed: INFO, a script without keys,
-// and outside of these functions a command such as FLUSHDB. Send those with [Client.ForEachMaster] or [Client.MasterForKey].
+// client, SCAN, FLUSHDB and PING cover all shards. A node client refuses what it cannot do as addressed: most sections of INFO, a script
+// without keys, and outside of these functions a command such as FLUSHDB. Send those with [Client.ForEachMaster] or
+// [Client.MasterForKey].
 //
 // Some libraries use the Dialer of these options to reach one node. For the address of a node or seed, it returns a real connection
 // that has logged in, and whose commands bypass c. It refuses other addresses. Dial with a deadline: ReadTimeout does not limit the login.

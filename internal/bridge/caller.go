@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/marks"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -18,17 +19,18 @@ import (
 // but they address different nodes. Only the call stack tells them apart. A virtual replica would do so for reads, but ForEachShard
 // would then count each key and hear each event twice.
 //
-// The call stack can mislead. A redis.ClusterClient counts as oneNode after its SetCommandInfoResolver, or if a hook from its
+// The call stack can mislead. A redis.ClusterClient counts as OneNode after its SetCommandInfoResolver, or if a hook from its
 // OnNewNode calls `next` in another goroutine. If such a hook reads through MasterForKey, that read can go to a replica.
 
-// A caller is the part of a redis.ClusterClient that sends a command.
-type caller uint8
+// A Caller is the part of a redis.ClusterClient that sends a command.
+type Caller uint8
 
+// These are the callers.
 const (
-	oneNode      caller = iota // a node client outside of a loop, as from MasterForKey; also an unknown caller
-	eachMaster                 // the node client in the function of ForEachMaster
-	eachNode                   // the node client in the function of ForEachShard
-	wholeCluster               // the redis.ClusterClient itself
+	OneNode      Caller = iota // a node client outside of a loop, as from MasterForKey; also an unknown caller
+	EachMaster                 // the node client in the function of ForEachMaster
+	EachNode                   // the node client in the function of ForEachShard
+	WholeCluster               // the redis.ClusterClient itself
 )
 
 // ServeClusterClient says that the outer client is a redis.ClusterClient. If the Backend reads from replicas, the node clients of
@@ -40,7 +42,7 @@ func (c *Conn) ServeClusterClient(readsReplicas bool) {
 // placeReads returns the context for cmds. It must run in the goroutine that calls Read.
 func (s *session) placeReads(ctx context.Context, cmds []redis.Cmder) context.Context {
 	watching := s.watch != nil // a value from a replica may be older than WATCH
-	if watching || (s.checksReads && slices.ContainsFunc(cmds, mayUseReplica) && findCaller() != wholeCluster) {
+	if watching || (s.checksReads && slices.ContainsFunc(cmds, mayUseReplica) && FindCaller() != WholeCluster) {
 		return routing.WithReadFrom(ctx, routing.ReadMaster)
 	}
 	return ctx
@@ -52,29 +54,32 @@ func mayUseReplica(cmd redis.Cmder) bool {
 	return !known || info.Flags&(command.ReadOnly|command.Keyless) != 0 // behind Sentinels, a replica may answer PING
 }
 
-// checkNodeClient returns an error if cmds come from a node client, and would reach other nodes than it has addressed. It must run
-// in the goroutine that calls Read.
-func (s *session) checkNodeClient(ctx context.Context, cmds []redis.Cmder) error {
+// checkNodeClient returns an error if cmds come from a node client, and would reach other nodes than it has addressed. Otherwise
+// it returns their context. It must run in the goroutine that calls Read.
+func (s *session) checkNodeClient(ctx context.Context, cmds []redis.Cmder) (context.Context, error) {
 	if !s.hasNodeClients || !slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return reachOf(cmd) != sameForAll }) {
-		return nil
+		return ctx, nil
 	}
-	from := findCaller()
-	if from == wholeCluster {
-		return nil
+	from := FindCaller()
+	if from == WholeCluster {
+		return ctx, nil
 	}
 	pings := false
 	for _, cmd := range cmds {
 		reach := reachOf(cmd)
 		pings = pings || reach == checksHealth
-		misses := (reach == describesOne && s.watch == nil) || (reach == changesAll && from == oneNode) // watched keys name the node
+		misses := (reach == describesOne && s.watch == nil) || (reach == changesAll && from == OneNode) // watched keys name the node
 		if misses && s.backend.HasSeveralMasters(ctx) {
-			return fmt.Errorf("%w: %s on a node client is meant for one node: use ForEachMaster", routing.ErrUnsupported, strings.ToUpper(cmd.Name()))
+			return ctx, fmt.Errorf("%w: %s on a node client is meant for one node: use ForEachMaster", routing.ErrUnsupported, strings.ToUpper(cmd.Name()))
 		}
 	}
-	if pings {
-		return s.backend.PingNodes(ctx, from == eachNode)
+	if from == EachMaster {
+		ctx = marks.With(ctx, func(m *marks.Marks) { m.SkipsReplicas = true })
 	}
-	return nil
+	if pings {
+		return ctx, s.backend.PingNodes(ctx, from == EachNode)
+	}
+	return ctx, nil
 }
 
 // A reach says what a command does if its node client stands for all nodes.
@@ -84,6 +89,7 @@ const (
 	sameForAll   reach = iota // it has keys, or its reply covers all nodes
 	checksHealth              // it proves nothing unless all nodes answer
 	describesOne              // the replies of several nodes do not make one reply
+	asksAll                   // its reply covers the replicas, unless the loop is over the masters
 	changesAll                // it is right only in a loop over the nodes
 )
 
@@ -97,7 +103,10 @@ func reachOf(cmd redis.Cmder) reach {
 	case "ping":
 		return checksHealth
 	case "info":
-		return describesOne
+		if len(args) == 1 || slices.ContainsFunc(args[1:], isSectionWithCounts) {
+			return describesOne
+		}
+		return sameForAll
 	case "eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro":
 		if len(args) > 2 && args[2] == "0" {
 			return describesOne
@@ -105,26 +114,36 @@ func reachOf(cmd redis.Cmder) reach {
 	case "script|load", "wait", "waitaof": // a further copy of a script does no harm, and WAIT follows its writes
 		return sameForAll
 	}
-	if info.Request == command.AllShards || info.Request == command.AllNodes {
-		if !command.OnlyReads(info, args) {
-			return changesAll
-		}
+	switch {
+	case info.Request != command.AllShards && info.Request != command.AllNodes:
+		return sameForAll
+	case !command.OnlyReads(info, args):
+		return changesAll
+	case info.Request == command.AllNodes:
+		return asksAll
+	default:
+		return sameForAll
 	}
-	return sameForAll
 }
 
-// findCaller returns the caller that the innermost method of redis.ClusterClient on the stack stands for.
-func findCaller() caller {
+// isSectionWithCounts is false for the sections of INFO that say what a server is. Libraries read them at their start, and any
+// master's fields serve for that. From the other sections, a loop over the nodes would take one master's figures for the sum.
+func isSectionWithCounts(section any) bool {
+	return !isWord(section, "server") && !isWord(section, "cluster") && !isWord(section, "modules")
+}
+
+// FindCaller returns the caller that the innermost method of redis.ClusterClient on the stack stands for.
+func FindCaller() Caller {
 	var stack [48]uintptr
 	for skip := 2; ; skip += len(stack) {
 		n := runtime.Callers(skip, stack[:])
 		for _, pc := range stack[:n] {
-			if from := callerAt(pc); from != oneNode {
+			if from := callerAt(pc); from != OneNode {
 				return from
 			}
 		}
 		if n < len(stack) {
-			return oneNode
+			return OneNode
 		}
 	}
 }
@@ -133,19 +152,19 @@ func findCaller() caller {
 // It has at most one entry for each call site of the program.
 var callers sync.Map
 
-func callerAt(pc uintptr) caller {
+func callerAt(pc uintptr) Caller {
 	if from, ok := callers.Load(pc); ok {
-		return from.(caller)
+		return from.(Caller)
 	}
-	from := oneNode
+	from := OneNode
 	switch method, ok := strings.CutPrefix(runtime.FuncForPC(pc-1).Name(), "github.com/redis/go-redis/v9.(*ClusterClient)."); {
 	case !ok:
 	case strings.HasPrefix(method, "process"):
-		from = wholeCluster
+		from = WholeCluster
 	case strings.HasPrefix(method, "ForEachMaster"):
-		from = eachMaster
+		from = EachMaster
 	case strings.HasPrefix(method, "ForEachShard"):
-		from = eachNode
+		from = EachNode
 	}
 	callers.Store(pc, from)
 	return from

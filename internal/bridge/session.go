@@ -152,7 +152,8 @@ func (s *session) route(ctx context.Context, cmds []redis.Cmder, whole bool) {
 
 // send gives each command its result or its error.
 func (s *session) send(ctx context.Context, cmds []redis.Cmder, whole bool) {
-	if err := s.checkNodeClient(ctx, cmds); err != nil {
+	ctx, err := s.checkNodeClient(ctx, cmds)
+	if err != nil {
 		spread(err, cmds)
 		return
 	}
@@ -165,7 +166,7 @@ func (s *session) send(ctx context.Context, cmds []redis.Cmder, whole bool) {
 		s.partial = true
 		return
 	}
-	err := s.backend.ProcessPipeline(ctx, cmds)
+	err = s.backend.ProcessPipeline(ctx, cmds)
 	s.partial = !whole || routing.OutcomeOf(err) != routing.NotExecuted
 	spread(err, cmds)
 }

@@ -38,7 +38,7 @@ func (s *session) exec(ctx context.Context) {
 	var err error
 	hasKeys := func(cmd redis.Cmder) bool { return len(slices.Collect(command.CallOf(cmd).Keys)) > 0 }
 	if s.hasNodeClients && s.watch == nil && !slices.ContainsFunc(queued, hasKeys) {
-		err = s.checkNodeClient(ctx, queued) // keys would name the node
+		_, err = s.checkNodeClient(ctx, queued) // keys would name the node
 	}
 	switch {
 	case s.stopped != nil, s.unguarded:

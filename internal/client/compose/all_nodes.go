@@ -228,15 +228,19 @@ func (m *masterRequests) missed(i int, after *slotmap.Map) bool {
 	})
 }
 
-// OnAllNodes runs a command on all masters and replicas, and stores the combined reply in cmd.
+// OnAllNodes runs a command on all masters and replicas, and stores the combined reply in cmd. See also Marks.SkipsReplicas.
 func (c *Commands) OnAllNodes(ctx context.Context, cmd redis.Cmder, info *command.Info) error {
 	c.servers.RefreshOldMap(ctx)
 	snap, flags := c.servers.Snapshot(), dispatch.FlagsOf(info.Flags)&^dispatch.FromReplica
 	if command.OnlyReads(info, cmd.Args()) {
 		ctx, flags = withBudget(ctx), flags|dispatch.Repeatable
 	}
+	nodes := snap.Nodes
+	if marks.Of(ctx).SkipsReplicas {
+		nodes = snap.Masters
+	}
 	var all nodeRequests
-	for _, n := range snap.Nodes {
+	for _, n := range nodes {
 		all.add(n, cmd, flags)
 	}
 	// Ask first, because the command may pause the nodes, or take this user's permissions away.
@@ -356,16 +360,17 @@ func (c *Commands) unlistedRequests(ctx context.Context, cmd redis.Cmder, info *
 	if err != nil {
 		all.addMissed("other nodes", err)
 	}
+	skipsReplicas := marks.Of(ctx).SkipsReplicas
 	for _, u := range unlisted {
 		switch {
-		case slices.Contains(done, u.Addr), u.Replica && RunsOnMasters(info):
+		case slices.Contains(done, u.Addr), u.Replica && (skipsReplicas || RunsOnMasters(info)):
 		case !u.Failed:
 			if n := c.servers.Nodes.Follow(u.Addr); n != nil {
 				all.add(n, cmd, flags)
 			} else {
 				all.addMissed(u.Addr, redis.ErrClosed)
 			}
-		case u.HasKeys || changesSettings(info, cmd.Args()):
+		case u.HasKeys, changesSettings(info, cmd.Args()) && !skipsReplicas: // a master that was replaced returns as a replica
 			all.addMissed(u.Addr, errNodeFailed)
 		}
 	}

@@ -41,6 +41,8 @@ type Marks struct {
 	ManyCallers bool
 	// Unhedged marks a pipeline whose reads must come from the masters while these are available.
 	Unhedged bool
+	// SkipsReplicas keeps a command for all nodes, such as CONFIG SET, from the replicas. A bridge sets it within ForEachMaster.
+	SkipsReplicas bool
 
 	// These belong to package batch.
 

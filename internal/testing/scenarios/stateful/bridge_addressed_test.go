@@ -2,10 +2,12 @@ package stateful_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
@@ -23,7 +25,7 @@ func TestNodeClientOfABridgeRefusesWhatItCannotDoAsAddressed(t *testing.T) {
 		inLoop := func(args []any) error {
 			return rdb.ForEachMaster(ctx, func(ctx context.Context, node *redis.Client) error { return node.Do(ctx, args...).Err() })
 		}
-		for _, args := range [][]any{{"info"}, {"eval", "return 1", 0}} {
+		for _, args := range [][]any{{"info"}, {"info", "server", "memory"}, {"eval", "return 1", 0}} {
 			require.ErrorContains(t, master.Do(ctx, args...).Err(), advice, args)
 			require.ErrorContains(t, inLoop(args), advice, args)
 			_, err := master.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Do(ctx, args...).Err() })
@@ -51,6 +53,56 @@ func TestNodeClientOfABridgeRefusesNothingWithOneMaster(t *testing.T) {
 		require.NoError(c.T, err)
 		require.NoError(c.T, master.Info(c.Context()).Err())
 		require.NoError(c.T, master.FlushDB(c.Context()).Err())
+	})
+}
+
+func TestNodeClientOfABridgeTellsTheVersion(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		ctx, rdb := c.Context(), clusterBridge(c.T, c.Client)
+		check := func(ctx context.Context, node *redis.Client) error {
+			assert.Contains(c.T, node.Info(ctx, "server").Val(), "redis_version:")
+			assert.NotEmpty(c.T, node.InfoMap(ctx, "SERVER").Item("Server", "redis_version"))
+			return nil
+		}
+		require.NoError(c.T, rdb.ForEachMaster(ctx, check))
+		master, err := rdb.MasterForKey(ctx, "k")
+		require.NoError(c.T, err)
+		require.NoError(c.T, check(ctx, master))
+	})
+}
+
+func TestForEachMasterOfABridgeConfiguresOnlyMasters(t *testing.T) {
+	harness.Config{Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
+		t, ctx, rdb := c.T, c.Context(), clusterBridge(c.T, c.Client)
+		const name = "maxmemory-policy"
+		configure := func(value string) func(context.Context, *redis.Client) error {
+			return func(ctx context.Context, node *redis.Client) error {
+				if err := node.ConfigSet(ctx, name, value).Err(); err != nil {
+					return err
+				}
+				got, err := node.ConfigGet(ctx, name).Result()
+				assert.Equal(t, value, got[name])
+				return err
+			}
+		}
+		have := func(value string) func(context.Context, *redis.Client) error {
+			return func(ctx context.Context, node *redis.Client) error {
+				assert.Equal(t, value, node.ConfigGet(ctx, name).Val()[name])
+				return nil
+			}
+		}
+		require.NoError(t, rdb.ForEachShard(ctx, configure("allkeys-lru")))
+		require.NoError(t, rdb.ForEachMaster(ctx, configure("volatile-lru")))
+		require.NoError(t, c.Client.ForEachMaster(ctx, have("volatile-lru")))
+		require.NoError(t, c.Client.ForEachSlave(ctx, have("allkeys-lru")))
+
+		masters := c.Masters()
+		replica, promoted := c.Faults.Replicas(masters[0])[0], c.Faults.Replicas(masters[1])[0]
+		require.NoError(t, errors.Join(c.Kill(replica), c.Kill(masters[1]), c.Faults.Promote(ctx, promoted)))
+		time.Sleep(time.Minute) // until the cluster has marked both as failed
+		ctx = t.Context() // a deadline would let the last call wait for the replica
+		require.NoError(t, rdb.ForEachMaster(ctx, configure("noeviction")))
+		require.ErrorContains(t, rdb.ForEachShard(ctx, configure("noeviction")), replica)
 	})
 }
 
