@@ -72,6 +72,30 @@ func TestMasterThatLoadsHidesNoReplica(t *testing.T) {
 	}
 }
 
+func TestMasterHidesNoReplicaRightAfterItsLoad(t *testing.T) {
+	for info, want := range map[string][]string{
+		"cluster_state:fail\r\ncluster_slots_ok:16384\r\n": {replicaA, replicaB},
+		"cluster_state:fail\r\ncluster_slots_ok:10923\r\n": nil, // an outage, which can last for days
+		"cluster_state:ok\r\ncluster_slots_ok:16384\r\n":   nil,
+	} {
+		for _, masters := range []int{1, 3} {
+			withReplicas(t, masters, func(t *testing.T, c *cluster, tracker *Tracker) {
+				for _, addr := range c.addrs {
+					c.answers[addr] = func(cmd redis.Cmder) error {
+						if text, ok := cmd.(*redis.StringCmd); ok && cmd.Args()[1] == "info" {
+							text.SetVal(info)
+							return nil
+						}
+						return c.listing(c.all())(cmd)
+					}
+				}
+				_ = tracker.Refresh(t.Context()) // it can fail if all masters have just started
+				require.Equal(t, want, replicasIn(tracker.Load()), info)
+			})
+		}
+	}
+}
+
 func TestSeedThatHasJustStartedHidesNoReplicaFromTheFirstMap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(3)
