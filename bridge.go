@@ -73,6 +73,7 @@ func (c *Client) RedisOptions() *redis.Options {
 // If c reads from replicas, so does rdb. Close rdb before c.
 // See https://github.com/slotmesh/slotmesh/blob/main/docs/reference/bridges.md#a-cluster-client.
 func (c *Client) RedisClusterOptions() *redis.ClusterOptions {
+	callersCheck.run()
 	one := c.RedisOptions()
 	// go-redis would choose one of several queues by the first key, so a command could overtake an MSET of its key.
 	oneQueue := redis.DefaultAutoPipelineOptions()

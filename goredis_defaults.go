@@ -1,11 +1,13 @@
 package slotmesh
 
 import (
+	"net"
 	"reflect"
-	"runtime"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/decode"
 )
 
 // This file takes the defaults of go-redis out of options that one of its clients has used.
@@ -18,20 +20,21 @@ func withoutDefaults(o redis.ClusterOptions) redis.ClusterOptions {
 	if !filled(&o) {
 		return o
 	}
-	o.MaxRedirects = unfilled(o.MaxRedirects, 3)
+	d := clusterDefaults()
+	o.MaxRedirects = unfilled(o.MaxRedirects, d.MaxRedirects)
 	o.WriteTimeout = unfilled(o.WriteTimeout, o.ReadTimeout)
-	o.ReadTimeout = unfilled(o.ReadTimeout, 5*time.Second)
-	o.MinRetryBackoff = unfilled(o.MinRetryBackoff, 10*time.Millisecond)
-	o.MaxRetryBackoff = unfilled(o.MaxRetryBackoff, time.Second)
-	o.DialTimeout = unfilled(o.DialTimeout, 5*time.Second)
-	o.DialerRetries = unfilled(o.DialerRetries, 5)
-	o.DialerRetryTimeout = unfilled(o.DialerRetryTimeout, 100*time.Millisecond)
-	o.PoolSize = unfilled(o.PoolSize, 5*runtime.GOMAXPROCS(0))
-	o.ReadBufferSize = unfilled(o.ReadBufferSize, 32<<10)
-	o.WriteBufferSize = unfilled(o.WriteBufferSize, 32<<10)
-	o.FailingTimeoutSeconds = unfilled(o.FailingTimeoutSeconds, 15)
-	o.ClusterStateReloadInterval = unfilled(o.ClusterStateReloadInterval, time.Minute)
-	if reflect.TypeOf(o.ShardPicker).String() == "*routing.RoundRobinPicker" {
+	o.ReadTimeout = unfilled(o.ReadTimeout, d.ReadTimeout)
+	o.MinRetryBackoff = unfilled(o.MinRetryBackoff, d.MinRetryBackoff)
+	o.MaxRetryBackoff = unfilled(o.MaxRetryBackoff, d.MaxRetryBackoff)
+	o.DialTimeout = unfilled(o.DialTimeout, d.DialTimeout)
+	o.DialerRetries = unfilled(o.DialerRetries, d.DialerRetries)
+	o.DialerRetryTimeout = unfilled(o.DialerRetryTimeout, d.DialerRetryTimeout)
+	o.PoolSize = unfilled(o.PoolSize, d.PoolSize)
+	o.ReadBufferSize = unfilled(o.ReadBufferSize, d.ReadBufferSize)
+	o.WriteBufferSize = unfilled(o.WriteBufferSize, d.WriteBufferSize)
+	o.FailingTimeoutSeconds = unfilled(o.FailingTimeoutSeconds, d.FailingTimeoutSeconds)
+	o.ClusterStateReloadInterval = unfilled(o.ClusterStateReloadInterval, d.ClusterStateReloadInterval)
+	if reflect.TypeOf(o.ShardPicker) == reflect.TypeOf(d.ShardPicker) {
 		o.ShardPicker = nil
 	}
 	return o
@@ -42,17 +45,36 @@ func plainWithoutDefaults(o redis.Options) redis.Options {
 	if o.NodeAddress == "" || o.Dialer == nil || o.MaintNotificationsConfig == nil || o.PoolSize == 0 || o.DialerRetries == 0 {
 		return o // go-redis never leaves these at zero
 	}
+	d := plainDefaults()
 	o.WriteTimeout = unfilled(o.WriteTimeout, o.ReadTimeout)
-	o.ReadTimeout = unfilled(o.ReadTimeout, 5*time.Second)
-	o.DialTimeout = unfilled(o.DialTimeout, 5*time.Second)
-	o.MaxRetries = unfilled(o.MaxRetries, 3)
-	o.MinRetryBackoff = unfilled(o.MinRetryBackoff, 10*time.Millisecond)
-	o.MaxRetryBackoff = unfilled(o.MaxRetryBackoff, time.Second)
-	o.DialerRetries = unfilled(o.DialerRetries, 5)
-	o.DialerRetryTimeout = unfilled(o.DialerRetryTimeout, 100*time.Millisecond)
-	o.PoolSize = unfilled(o.PoolSize, 10*runtime.GOMAXPROCS(0))
+	o.ReadTimeout = unfilled(o.ReadTimeout, d.ReadTimeout)
+	o.DialTimeout = unfilled(o.DialTimeout, d.DialTimeout)
+	o.MaxRetries = unfilled(o.MaxRetries, d.MaxRetries)
+	o.MinRetryBackoff = unfilled(o.MinRetryBackoff, d.MinRetryBackoff)
+	o.MaxRetryBackoff = unfilled(o.MaxRetryBackoff, d.MaxRetryBackoff)
+	o.DialerRetries = unfilled(o.DialerRetries, d.DialerRetries)
+	o.DialerRetryTimeout = unfilled(o.DialerRetryTimeout, d.DialerRetryTimeout)
+	o.PoolSize = unfilled(o.PoolSize, d.PoolSize)
 	return o
 }
+
+// clusterDefaults returns the options that go-redis fills in. They are not kept, because some follow GOMAXPROCS.
+func clusterDefaults() *redis.ClusterOptions {
+	o := decode.OfflineOptions(refuseDial)
+	client := redis.NewClusterClient(&redis.ClusterOptions{Dialer: o.Dialer, MaintNotificationsConfig: o.MaintNotificationsConfig, OTelRecorder: o.OTelRecorder})
+	defer client.Close()
+	return client.Options()
+}
+
+// plainDefaults is like clusterDefaults, for a redis.Client.
+func plainDefaults() *redis.Options {
+	o := decode.OfflineOptions(refuseDial)
+	client := redis.NewClient(&redis.Options{Dialer: o.Dialer, MaintNotificationsConfig: o.MaintNotificationsConfig, OTelRecorder: o.OTelRecorder})
+	defer client.Close()
+	return client.Options()
+}
+
+func refuseDial() (net.Conn, error) { return nil, net.ErrClosed }
 
 // filled reports whether go-redis has written its defaults into o. It checks the fields that go-redis
 // never leaves at zero.

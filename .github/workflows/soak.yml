@@ -45,9 +45,10 @@ jobs:
 
   newest: # users may build with versions that go.mod does not name: see "What we assume of go-redis" in docs/contributing/architecture.md
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 60
     container:
       image: golang:latest
+      options: --init # reaps the servers that tests kill
     env:
       GOFLAGS: -buildvcs=false # git refuses a clone that belongs to another user
     steps:
@@ -56,5 +57,4 @@ jobs:
           persist-credentials: false
       - run: go version
       - run: go get github.com/redis/go-redis/v9@latest && go mod tidy
-      - run: go test ./...
-      - run: go test -tags integration -run AsByGoRedis ./internal/client/command
+      - run: .ci/run .ci/check quick goredis

@@ -3,7 +3,7 @@ package cache
 import (
 	"cmp"
 	"context"
-	"reflect"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,32 +25,22 @@ func WithMaxAge(ctx context.Context, d time.Duration) context.Context {
 }
 
 // markKey is the context key that redis.WithCache and redis.WithoutCache use. The other two variables are the values
-// that these functions store under that key. go-redis exports neither the key nor the values.
+// that these functions store under that key. go-redis exports neither the key nor the values, so LearnMarks sets them.
 var (
-	markKey      = keyOf(redis.WithoutCache(context.Background()))
-	withCache    = redis.WithCache(context.Background()).Value(markKey)
-	withoutCache = redis.WithoutCache(context.Background()).Value(markKey)
+	markKey, withCache, withoutCache any
+	learning                         sync.Once
 )
 
-// ReadsMarks reports whether this package can recognize contexts created by redis.WithCache and redis.WithoutCache. It
-// relies on go-redis internals, which a later version may change. If ReadsMarks returns false, the cache must not be
-// used.
-func ReadsMarks() bool { return withCache != nil && withoutCache != nil && withCache != withoutCache }
-
-// keyOf uses reflection to find the key of a context that was created by context.WithValue. It can find only a key
-// that is the zero value of its type, such as an empty struct. For any other key, it returns nil.
-func keyOf(ctx context.Context) any {
-	v := reflect.Indirect(reflect.ValueOf(ctx))
-	if v.Kind() != reflect.Struct {
-		return nil
-	}
-	for _, field := range v.Fields() {
-		if field.Kind() != reflect.Interface || field.IsNil() {
-			continue
+// LearnMarks reports whether this package can recognize the contexts of redis.WithCache and redis.WithoutCache. If not, the cache
+// must not be used. Its first call looks for their key among the candidates, which go-redis asks a context for.
+func LearnMarks(candidates func() []any) bool {
+	learning.Do(func() {
+		with, without := redis.WithCache(context.Background()), redis.WithoutCache(context.Background())
+		for _, key := range candidates() {
+			if a, b := with.Value(key), without.Value(key); a != nil && b != nil && a != b {
+				markKey, withCache, withoutCache = key, a, b
+			}
 		}
-		if key := reflect.Zero(field.Elem().Type()).Interface(); ctx.Value(key) != nil {
-			return key
-		}
-	}
-	return nil
+	})
+	return markKey != nil
 }

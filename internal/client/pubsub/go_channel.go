@@ -31,7 +31,7 @@ func (q *queue) SetSendTimeout(get func() (time.Duration, bool)) {
 //
 // The send timeout is unknown for the PubSub of a bridge or an auto-pipeliner. There only a pause of the default timeout counts.
 func (q *queue) meansDrop(pause time.Duration) bool {
-	if pause < minSendTimeout || !feedsGoChannel() {
+	if pause < minSendTimeout || !FeedsGoChannel() {
 		return false
 	}
 	if q.sendTimeout != nil {
@@ -76,8 +76,8 @@ func (q *queue) handOut(e entry, now time.Duration) {
 	}
 }
 
-// feedsGoChannel reports whether the caller is that goroutine of go-redis. A caller of Receive may pause as long as it likes.
-func feedsGoChannel() bool {
+// FeedsGoChannel reports whether the caller is that goroutine of go-redis. A caller of Receive may pause as long as it likes.
+func FeedsGoChannel() bool {
 	var callers [32]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
 	for more := true; more; {
