@@ -135,3 +135,12 @@ func TestOutermostErrorStatesTheOutcome(t *testing.T) {
 		}
 	}
 }
+
+func TestSplitCommandEndsItsPipelineIfAnyPartMayStillRun(t *testing.T) {
+	refused, lost := &Error{Outcome: NotExecuted, Err: ErrCircuitOpen}, &Error{Outcome: Unknown, Err: io.EOF}
+	for parts, want := range map[[2]error]bool{{refused, lost}: true, {lost, refused}: true, {refused, serverError("OOM no")}: false} {
+		cmd := redis.NewStatusCmd(t.Context(), "mset", "a", 1, "b", 2)
+		cmd.SetErr(severalFailed{error: errors.Join(parts[:]...)})
+		require.Equal(t, want, endsPipeline(cmd), parts)
+	}
+}
