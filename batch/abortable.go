@@ -1,69 +1,48 @@
 package batch
 
-import (
-	"context"
-	"runtime"
-	"sync"
-	"weak"
-)
+import "context"
 
-// abortable returns the context for a window of a stream, which `abort` cancels. Call `release` instead if the window has ended.
+// abortable returns the context for the windows of a stream, which `abort` cancels. Call `release` instead if all have ended.
+// They share one, because a parent with a distant deadline keeps each of its children until then.
 //
 // Hooks may go on using their context, for example to copy writes in the background. So with hooks, `release` cancels nothing.
-// Then context.WithCancel does not serve: a parent can last for days, and keeps each child that is never cancelled.
 func abortable(parent context.Context, hooked bool) (ctx context.Context, abort, release func()) {
-	if !hooked {
+	_, endsAnyway := parent.Deadline()
+	if !hooked || endsAnyway {
 		ctx, abort = context.WithCancel(parent)
+		if hooked {
+			return ctx, abort, func() {}
+		}
 		return ctx, abort, abort
 	}
-	f := &follower{Context: parent, done: make(chan struct{})}
-	ifUsed := weak.Make(f)
-	stop := context.AfterFunc(parent, func() {
-		if f := ifUsed.Value(); f != nil {
-			f.catchUp()
-		}
-	})
-	unlink := func() { stop() }
-	abort = func() { unlink(); f.end(context.Canceled) }
-	if _, bounded := parent.Deadline(); bounded { // work in the background may rely on the deadline to end
-		return f, abort, func() { runtime.AddCleanup(f, func(unlink func()) { unlink() }, unlink) }
-	}
-	return f, abort, unlink
+	// The parent may last as long as the process, and would keep each child of context.WithCancel that is never cancelled.
+	f := &follower{parent: parent}
+	f.Context, f.cancel = context.WithCancelCause(context.WithoutCancel(parent))
+	unlink := context.AfterFunc(parent, f.catchUp)
+	release = func() { unlink() }
+	return f, func() { release(); f.cancel(nil) }, release
 }
 
-// A follower is a context that its parent does not keep alive. It notices the parent's end whenever it is used.
-// Once it is unlinked, that end does not wake a goroutine that is already waiting.
+// A follower is a context that its parent need not know. It notices the parent's cancellation whenever it is used.
+// After `release`, that cancellation does not wake a goroutine that is already waiting.
 type follower struct {
-	context.Context // the parent
-
-	once sync.Once
-	done chan struct{}
-	err  error // set before `done` is closed
-}
-
-func (f *follower) end(err error) {
-	f.once.Do(func() {
-		f.err = err
-		close(f.done)
-	})
+	context.Context
+	cancel context.CancelCauseFunc
+	parent context.Context // has no deadline
 }
 
 func (f *follower) catchUp() {
-	if err := f.Context.Err(); err != nil {
-		f.end(err)
+	if f.parent.Err() != nil {
+		f.cancel(context.Cause(f.parent))
 	}
 }
 
 func (f *follower) Done() <-chan struct{} {
 	f.catchUp()
-	return f.done
+	return f.Context.Done()
 }
 
 func (f *follower) Err() error {
-	select {
-	case <-f.Done():
-		return f.err
-	default:
-		return nil
-	}
+	f.catchUp()
+	return f.Context.Err()
 }

@@ -425,19 +425,13 @@ func TestPanicOfAHookReachesTheCallerOfAStream(t *testing.T) {
 	}
 }
 
-func TestWindowWithADeadlineStaysInItsContextOnlyWhileAHookUsesIt(t *testing.T) {
+func TestWindowsOfAStreamShareOneChildOfTheirContext(t *testing.T) {
 	runLargeCall(t, "hook", func(c *largeCall) {
-		hook := new(contextHook)
-		c.client.AddHook(hook)
+		c.client.AddHook(new(contextHook))
 		ctx := &watchedContext{Context: context.WithoutCancel(c.Context()), done: make(chan struct{})}
 		for range batch.MGetSeq(withDeadline{ctx, time.Now().Add(time.Hour)}, c.client, slices.Values(c.keys), batch.WithWindow(10)) {
 		}
-		require.Positive(c, ctx.children.Load())
-		hook.seen = nil
-		for i := 0; i < 1000 && ctx.children.Load() > 0; i++ {
-			runtime.GC()
-		}
-		require.Zero(c, ctx.children.Load())
+		require.EqualValues(c, 1, ctx.children.Load())
 	})
 }
 
@@ -455,18 +449,15 @@ func TestWorkOfAHookIsWokenAtTheDeadlineAfterItsWindow(t *testing.T) {
 		c.client.AddHook(hook)
 		for range batch.MGetSeq(c.within(time.Second), c.client, slices.Values(c.keys), batch.WithWindow(50)) {
 		}
-		var work []context.Context
+		var work []<-chan struct{}
 		for _, seen := range hook.seen {
-			ctx, cancel := context.WithCancel(seen)
-			defer cancel()
-			work = append(work, ctx)
+			work = append(work, seen.Done())
 		}
 		require.Greater(c, len(work), 1)
 		hook.seen = nil
 		runtime.GC()
-		for _, ctx := range work {
-			<-ctx.Done()
-			require.Equal(c, context.DeadlineExceeded, ctx.Err())
+		for _, done := range work {
+			<-done
 		}
 	})
 }

@@ -25,7 +25,7 @@ func (r *Router) traitsOf(ctx context.Context, info *command.Info, cmd redis.Cmd
 		return command.Changes
 	}
 	traits := r.judge.Traits(info, cmd, args)
-	if traits&command.OpaqueWrite != 0 && marks.Of(ctx).Expendable {
+	if traits&command.Script != 0 && marks.Of(ctx).Expendable {
 		return traits.WithoutSuspicion()
 	}
 	return traits
@@ -33,7 +33,13 @@ func (r *Router) traitsOf(ctx context.Context, info *command.Info, cmd redis.Cmd
 
 // describe sets op.info and op.traits, unless they are set. Only the requests that the client builds itself lack them.
 func (op *operation) describe() {
-	if op.info != nil || len(op.Tx) > 0 {
+	if op.info != nil || op.traits&command.InTransaction != 0 {
+		return
+	}
+	if len(op.Tx) > 0 {
+		for call := range op.calls(nil) {
+			op.traits |= call.Traits
+		}
 		return
 	}
 	call := command.CallOf(op.sentCmd())

@@ -136,6 +136,12 @@ func TestOutermostErrorStatesTheOutcome(t *testing.T) {
 	}
 }
 
+func TestJoinedErrorsWithDifferentOutcomesAreUnknown(t *testing.T) {
+	refused := &Error{Outcome: NotExecuted, Err: ErrCircuitOpen}
+	require.Equal(t, Unknown, OutcomeOf(errors.Join(refused, severalFailed{io.EOF, false})))
+	require.Equal(t, NotExecuted, OutcomeOf(errors.Join(refused, io.EOF, refused)))
+}
+
 func TestSplitCommandEndsItsPipelineIfAnyPartMayStillRun(t *testing.T) {
 	refused, lost := &Error{Outcome: NotExecuted, Err: ErrCircuitOpen}, &Error{Outcome: Unknown, Err: io.EOF}
 	for parts, want := range map[[2]error]bool{{refused, lost}: true, {lost, refused}: true, {refused, serverError("OOM no")}: false} {

@@ -55,10 +55,7 @@ func (s *session) inRounds(ctx context.Context, cmds []redis.Cmder) (rounds [][]
 	if s.hasNodeClients || !slices.ContainsFunc(cmds[1:], mayWait) || slices.ContainsFunc(cmds, concernsWholePipeline) {
 		return nil // a redis.ClusterClient promises no order between slots
 	}
-	p := schedule{tags: make(map[string]lastOfTag)}
-	for _, record := range recordsOf(cmds) {
-		p.add(record)
-	}
+	p := bestSchedule(recordsOf(cmds))
 	if len(p.rounds) == 1 || !s.backend.HasSeveralMasters(ctx) {
 		return nil
 	}
@@ -96,6 +93,8 @@ type step struct {
 	writes bool
 }
 
+func (s step) setsExpiry() bool { return strings.Contains(s.name, "expire") }
+
 // severalTags is no hash tag, because a tag is never empty. Only the empty key shares it, and merely waits more.
 const severalTags = ""
 
@@ -116,7 +115,42 @@ func recordsOf(cmds []redis.Cmder) (records [][]step) {
 			records, from = append(records, steps[from:i]), i
 		}
 	}
-	return append(records, steps[from:])
+	records = append(records, steps[from:])
+	for _, record := range records {
+		for i, s := range record {
+			if s.rank == removes && isUpkeep(record, i) {
+				record[i].rank = stores
+			}
+		}
+	}
+	return records
+}
+
+// placesOfRemovals is for a pipeline that repeats a pattern, in which removals and pushes cannot all wait for each other. For the name of
+// each removal, it returns the highest rank that the pattern has ahead of it: in `ZADD; LREM; ZADD; LREM`, LREM follows the indexes, and
+// in `DEL; RPUSH; DEL; RPUSH`, DEL only the stores. A rank is ahead if it comes before the first such removal, and not after the last.
+func placesOfRemovals(records [][]step) map[string]rank {
+	var first, last [ranks]int // positions of the writes of each rank, from 1 on
+	firstOf, lastOf, at := make(map[string]int), make(map[string]int), 0
+	for _, record := range records {
+		for _, s := range record {
+			at++
+			first[s.rank], last[s.rank] = cmp.Or(first[s.rank], at), at
+			if s.rank == removes {
+				firstOf[s.name], lastOf[s.name] = cmp.Or(firstOf[s.name], at), at
+			}
+		}
+	}
+	places := make(map[string]rank)
+	for name := range firstOf {
+		places[name] = stores
+		for _, r := range []rank{indexes, queues} {
+			if first[r] > 0 && first[r] < firstOf[name] && last[r] < lastOf[name] {
+				places[name] = r
+			}
+		}
+	}
+	return places
 }
 
 // isUpkeep reports whether the step at position i only clears or trims a key that its neighbour fills, as in `DEL k; RPUSH k` and
@@ -130,7 +164,7 @@ func isUpkeep(record []step, i int) bool {
 			return false
 		}
 		other := record[n]
-		return other.writes && other.rank != removes && !strings.Contains(other.name, "expire") && slices.Equal(other.keys, s.keys)
+		return other.writes && other.rank != removes && !other.setsExpiry() && slices.Equal(other.keys, s.keys)
 	}
 	return ((clears || trims) && fills(i+1)) || (trims && fills(i-1))
 }
@@ -142,16 +176,21 @@ type schedule struct {
 	first  int // the earliest round that the next command may join
 	tags   map[string]lastOfTag
 
+	// places is from placesOfRemovals. If it is nil, a removal waits for all kinds of writes, and all kinds wait for it.
+	places    map[string]rank
+	isCrowded bool // some command has needed more than maxRounds
+
 	writes   [ranks]lastWrites // all but removals, by the rank that they have for later commands
-	removals [ranks]lastWrites // by the highest rank that they have waited for, so that `ZADD; LREM; ZADD; LREM` takes two rounds
+	removals [ranks]lastWrites // by their place
 	records  [ranks]lastWrites // all writes again, by the highest rank in their record
 }
 
 // lastOfTag describes the last command with a hash tag.
 type lastOfTag struct {
-	round int
-	key   string
-	rank  rank
+	round   int
+	key     string
+	rank    rank
+	removes bool
 }
 
 // lastWrites describes the last round that has writes of one kind.
@@ -160,13 +199,42 @@ type lastWrites struct {
 	tag string // of all these writes, or severalTags
 }
 
+// bestSchedule keeps as much of the order as fits into maxRounds. The removals give way first, because a push that overtakes its data
+// does harm in a healthy cluster, and an early removal only if a shard fails.
+func bestSchedule(records [][]step) *schedule {
+	if p := scheduleOf(records, nil, true); p != nil {
+		return p
+	}
+	if p := scheduleOf(records, placesOfRemovals(records), true); p != nil {
+		return p
+	}
+	for _, record := range records {
+		for i, s := range record {
+			if s.rank == removes {
+				record[i].rank = stores
+			}
+		}
+	}
+	return scheduleOf(records, nil, false)
+}
+
+// scheduleOf returns nil if the records must fit, and do not.
+func scheduleOf(records [][]step, places map[string]rank, mustFit bool) *schedule {
+	p := &schedule{tags: make(map[string]lastOfTag), places: places}
+	for _, record := range records {
+		p.add(record)
+		if p.isCrowded && mustFit {
+			return nil
+		}
+	}
+	return p
+}
+
 // add appends the commands of a record to their rounds.
 func (p *schedule) add(record []step) {
 	top := stores
-	for i, s := range record {
-		if s.rank == removes && isUpkeep(record, i) {
-			record[i].rank = stores
-		} else if s.rank != removes {
+	for _, s := range record {
+		if s.rank != removes {
 			top = max(top, s.rank)
 		}
 	}
@@ -175,8 +243,11 @@ func (p *schedule) add(record []step) {
 		round, seenAs := p.afterItsTags(s), s.rank
 		var awaited []lastWrites
 		switch {
+		case s.rank == removes && p.places == nil:
+			awaited, seenAs = p.writes[:removes], stores
 		case s.rank == removes:
-			awaited, seenAs = p.writes[:removes], p.highestWritten()
+			seenAs = p.places[s.name]
+			awaited = p.writes[:seenAs+1]
 		case s.rank < removes && lowest < s.rank:
 			// The push tells of the write in its own record. It does not wait for other records of that kind, but still for a plain
 			// write, as in `SET job; INCR {q}count; LPUSH {q}list`.
@@ -184,8 +255,11 @@ func (p *schedule) add(record []step) {
 		default:
 			round, awaited = max(round, after(p.removals[:s.rank], s.tag)), p.writes[:s.rank]
 		}
-		round = min(max(round, after(awaited, s.tag)), maxRounds-1)
-		if before := p.tags[s.tag]; len(s.keys) == 1 && before.key == s.keys[0] {
+		round = max(round, after(awaited, s.tag))
+		if round >= maxRounds {
+			round, p.isCrowded = maxRounds-1, true
+		}
+		if before := p.tags[s.tag]; len(s.keys) == 1 && before.key == s.keys[0] && (!before.removes || s.setsExpiry()) {
 			seenAs = max(seenAs, before.rank) // the EXPIRE of a set is no reason for the next set to wait
 		}
 		if s.writes {
@@ -208,15 +282,6 @@ func (p *schedule) afterItsTags(s step) int {
 	return round
 }
 
-// highestWritten returns the highest rank that a removal now waits for.
-func (p *schedule) highestWritten() rank {
-	r := queues
-	for r > stores && p.writes[r].end == 0 {
-		r--
-	}
-	return r
-}
-
 // place appends s to a round. Later commands take it for a write of the rank seenAs.
 func (p *schedule) place(s step, round int, seenAs rank) {
 	if round == len(p.rounds) {
@@ -224,7 +289,7 @@ func (p *schedule) place(s step, round int, seenAs rank) {
 	}
 	p.rounds[round] = append(p.rounds[round], s.cmd)
 	for _, key := range s.keys {
-		p.tags[hashtag.Extract(key)] = lastOfTag{round, key, seenAs}
+		p.tags[hashtag.Extract(key)] = lastOfTag{round, key, seenAs, s.rank == removes}
 	}
 	if s.rank == removes {
 		p.removals[seenAs].add(round, s.tag)

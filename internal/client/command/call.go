@@ -30,7 +30,7 @@ func (c Call) Use() plan.Use { return UseOf(slices.Values([]Call{c})) }
 // UseOf returns the data that the commands of a transaction touch.
 func UseOf(calls iter.Seq[Call]) (use plan.Use) {
 	for c := range calls {
-		writes, before := c.Flags&ReadOnly == 0, len(use.Keys)
+		writes := c.Flags&ReadOnly == 0
 		namespace := ""
 		if c.Name == "spublish" { // a channel is not the key of the same name
 			namespace = "\x00channel "
@@ -38,8 +38,7 @@ func UseOf(calls iter.Seq[Call]) (use plan.Use) {
 		for key := range c.Keys {
 			use.Keys = append(use.Keys, namespace+key)
 		}
-		hidesKeys := c.Traits&UnknownKeys != 0 || (c.Traits&Script != 0 && len(use.Keys) == before)
-		use.AllKeys = use.AllKeys || hidesKeys || UsesAllKeys(c.Name)
+		use.AllKeys = use.AllKeys || c.hidesKeys || UsesAllKeys(c.Name)
 		use.Writes = use.Writes || writes
 		use.Depends = use.Depends || (writes && !c.assigns())
 	}

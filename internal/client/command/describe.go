@@ -44,7 +44,8 @@ func describe(name string, reply []any) (c *Info, known bool) {
 	switch first, _ := entry[3].(int64); {
 	case first > 0:
 		// One key is enough to compute the slot. The node checks the other keys.
-		c.Key = int(first)
+		last, _ := entry[4].(int64)
+		c.Key, c.hidesKeys = int(first), last != first || movable
 		c.Arity = -1 - int(first)
 	case movable:
 		// If the specifications do not lead to a key, any node gets the command, and redirects it with MOVED.

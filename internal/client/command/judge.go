@@ -36,7 +36,7 @@ type script struct {
 const maxScripts = 10_000
 
 // unknown stands for a command about which the client has not asked yet.
-var unknown = (&Info{Name: "unknown", Flags: Opaque}).asUnknown()
+var unknown = (&Info{Name: "unknown", Flags: Opaque, hidesKeys: true}).asUnknown()
 
 // Call looks cmd up, and judges it. It asks no server.
 func (j *Judge) Call(cmd redis.Cmder) Call { return j.CallWith(cmd, cmd.Args()) }
@@ -86,11 +86,12 @@ func (j *Judge) ofScript(info *Info, args []any, t Traits) Traits {
 	if s == nil {
 		return t
 	}
-	if content(s.replies.Load()) == numbers {
+	isShort := content(s.replies.Load()) == numbers
+	if isShort {
 		t &^= ReturnsData | SuspectedPop
 	}
 	switch v := verdict(s.verdict.Load()); {
-	case v == pops && t&OpaqueWrite != 0:
+	case (v == pops || (v == mayTake && !isShort)) && t&OpaqueWrite != 0:
 		return t.WithoutSuspicion() | Pop | ReturnsData
 	case v == keepsData:
 		return t.WithoutSuspicion()
@@ -105,11 +106,14 @@ func (j *Judge) NoteReply(c Call, reply []byte) {
 	if s == nil {
 		return
 	}
-	switch was := content(s.replies.Load()); {
-	case was == data:
-	case contentOf(reply) == data:
+	was := content(s.replies.Load())
+	if was == data {
+		return
+	}
+	switch found := contentOf(reply, verdict(s.verdict.Load()) == mayTake); {
+	case found == data:
 		s.replies.Store(uint32(data))
-	case was == nothing && contentOf(reply) == numbers:
+	case found == numbers && was == nothing:
 		s.replies.CompareAndSwap(uint32(nothing), uint32(numbers))
 	}
 }

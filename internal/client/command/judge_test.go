@@ -88,11 +88,11 @@ func TestScriptIsJudgedByItsSource(t *testing.T) {
 		"-- redis.call('lpop', k)\nreturn redis.status_reply('lpop')":            keepsData,
 		`--[==[ redis.call('lpop', k) ]] ]==] return "\" redis.call('lpop', k)"`: keepsData,
 		`redis.call('set', KEYS[1], redis.call('get', KEYS[1]) + 1)`:             undecided,
-		`local v = redis.call('lrange', k, 0, 9) redis.call('ltrim', k, 10, -1)`: undecided,
-		`local v = redis.call('get', KEYS[1]) redis.call('del', KEYS[i])`:        undecided,
-		`local v = redis.call('get', KEYS[1]) redis.call('del', unpack(KEYS))`:   undecided,
+		`local v = redis.call('lrange', k, 0, 9) redis.call('ltrim', k, 10, -1)`: mayTake,
+		`local v = redis.call('get', KEYS[1]) redis.call('del', KEYS[i])`:        mayTake,
+		`local v = redis.call('get', KEYS[1]) redis.call('del', unpack(KEYS))`:   mayTake,
 		`local v = redis.call('hgetall', k) redis.call('rename', other, k)`:      undecided,
-		`for i = 1, 9 do redis.call('del', k) v = redis.call('get', k) end`:      undecided,
+		`for i = 1, 9 do redis.call('del', k) v = redis.call('get', k) end`:      mayTake,
 		`local n = redis.call('get', k) redis.call('incrby', k, -n) return n`:    undecided,
 		`return redis.call(unpack(ARGV))`:                                        undecided,
 		`return redis.call('l' .. 'pop', KEYS[1])`:                               undecided,
@@ -135,4 +135,16 @@ func TestVerdictAppliesToTheDigestOfASeenSource(t *testing.T) {
 	require.NotZero(t, traits&Pop)
 	_, traits = byDigest(touch)
 	require.False(t, traits.OutlastsContext() || traits.DelaysClose())
+}
+
+func TestScriptThatRemovesWhatItReadsIsAPopUnlessItReturnsOnlyNumbers(t *testing.T) {
+	const source = `local due = redis.call('zrange', KEYS[1], 0, 0) redis.call('zrem', KEYS[1], due[1]) return reply`
+	for reply, isPop := range map[string]bool{":0": true, ":1": false, "*2 :1 $3 0.5": false, "*2 :1 $4 1003": true} {
+		var j Judge
+		call, _ := judged(&j, "eval", source, 1, "k")
+		j.NoteReply(call, []byte(strings.ReplaceAll(reply, " ", "\r\n")+"\r\n"))
+		_, traits := judged(&j, "eval", source, 1, "k")
+		require.Equal(t, isPop, traits&Pop != 0, reply)
+		require.True(t, traits.DelaysClose())
+	}
 }

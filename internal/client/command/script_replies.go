@@ -21,7 +21,8 @@ const (
 // maxShortReply keeps the replies to the largest window of a connection, 512 calls, within 64 KiB: see node.Bugs.
 const maxShortReply = 128
 
-func contentOf(reply []byte) content {
+// contentOf judges a reply. If the script may take jobs, a string of digits counts as the ID of one.
+func contentOf(reply []byte, mayTake bool) content {
 	switch {
 	case reply[0] == '-', string(reply) == ":0\r\n":
 		return nothing
@@ -35,7 +36,7 @@ func contentOf(reply []byte) content {
 		text := string(bytes.TrimSpace(line))
 		switch {
 		case isString && text != "":
-			if _, err := strconv.ParseFloat(text, 64); err != nil {
+			if _, err := strconv.ParseFloat(text, 64); err != nil || (mayTake && strings.Trim(text, "0123456789") == "") {
 				return data
 			}
 			hasString, hasValue = true, true

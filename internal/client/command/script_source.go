@@ -11,9 +11,10 @@ import (
 type verdict uint32
 
 const (
-	// undecided is the verdict if the client has not seen the source, if the script computes the name of a command, or if it may remove
-	// or overwrite what it has read. Its replies must then tell. Most rate limiters and locks are of the last kind.
+	// undecided is the verdict if the client has not seen the source, if the script computes the name of a command, or if it may
+	// overwrite what it has read, as most rate limiters do. Its replies must then tell.
 	undecided verdict = iota
+	mayTake           // it may remove what it has read, as a queue does, but also the release of a lock; a pop unless it returns only numbers
 	pops              // it names a popping command
 	keepsData         // it names all its commands, and none removes or overwrites what it has read
 )
@@ -36,18 +37,22 @@ func judgeSource(source string) verdict {
 		calls = slices.Concat(calls, calls) // any command may follow any other
 	}
 	var read plan.Uses
+	found := keepsData
 	for _, c := range calls {
 		use := keysInScript(c)
 		use.Writes = c.Traits&(Changes|adds) == Changes
 		if use.Writes && read.Conflict(use) {
-			return undecided
+			if c.Traits&Removes != 0 {
+				return mayTake
+			}
+			found = undecided
 		}
 		if c.Traits&Reads != 0 {
 			use.Writes = false
 			read.Add(use)
 		}
 	}
-	return keepsData
+	return found
 }
 
 // jumps reports whether t can make the commands run in another order than they are written.

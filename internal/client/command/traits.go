@@ -33,11 +33,11 @@ const (
 	OpenRead
 	OpenWrite
 
-	Script      // it runs a script or a function
-	Costly      // it is a read that can keep its node busy for seconds, whatever the size of its reply
-	Ranges      // see Info.Ranges
-	Pausable    // see Info.Pausable
-	UnknownKeys // it is not in the table, so it may use any key of its slot
+	Script   // it runs a script or a function
+	Costly   // it is a read that can keep its node busy for seconds, whatever the size of its reply
+	Ranges   // see Info.Ranges
+	Pausable // see Info.Pausable
+	Unlisted // it is not in the table
 
 	// The sender of a command adds these two.
 
@@ -129,7 +129,7 @@ func (c *Info) deriveTraits() {
 	add(Reads, readOnly && c.Flags&Keyless == 0)
 	add(Changes, !readOnly && c.Flags&(Write|Opaque) != 0)
 	add(OpaqueWrite|SuspectedPop, !readOnly && c.traits&Script != 0)
-	add(Pop, !readOnly && c.Flags&Blocking != 0 && c.traits&UnknownKeys != 0)
+	add(Pop, !readOnly && c.Flags&Blocking != 0 && c.traits&Unlisted != 0)
 	add(MayReturnData|ReturnsData, c.traits&(Pop|Reads) != 0 || c.Flags&(ReadOnly|Opaque) != 0)
 	add(OpenRead, readOnly)
 	add(OpenWrite, !readOnly)
@@ -139,7 +139,7 @@ func (c *Info) deriveTraits() {
 
 // asUnknown completes the entry of a command that is not in the table.
 func (c *Info) asUnknown() *Info {
-	c.traits = UnknownKeys
+	c.traits = Unlisted
 	c.deriveTraits()
 	return c
 }
@@ -175,7 +175,7 @@ func (t Traits) WithShortReply() Traits {
 }
 
 // WithoutSuspicion returns the traits of a script whose sender knows that its reply holds no only copy.
-func (t Traits) WithoutSuspicion() Traits { return t &^ (OpaqueWrite | SuspectedPop) }
+func (t Traits) WithoutSuspicion() Traits { return t &^ (Pop | OpaqueWrite | SuspectedPop) }
 
 // OutlastsContext reports whether the reply is awaited as that of a pop.
 func (t Traits) OutlastsContext() bool { return t&(Pop|SuspectedPop) != 0 }

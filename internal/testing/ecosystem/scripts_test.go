@@ -51,19 +51,24 @@ func scriptsOf(t *testing.T, module string) map[string]string {
 
 // Run it with -v for the verdict on each script.
 func TestScriptsOfLibrariesAreJudgedByTheirSources(t *testing.T) {
-	const pop, noPop, byReplies = "pop", "no pop", "judged by its replies"
+	const pop, noPop, byReplies, mayTake = "pop", "no pop", "judged by its replies", "pop until it returns a number"
 	for module, want := range map[string]map[string]string{
-		"github.com/bsm/redislock":           {"obtain.lua": byReplies, "release.lua": byReplies, "refresh.lua": noPop, "pttl.lua": noPop},
+		"github.com/bsm/redislock":           {"obtain.lua": byReplies, "release.lua": mayTake, "refresh.lua": noPop, "pttl.lua": noPop},
 		"github.com/go-redis/redis_rate/v10": {"allowN": byReplies, "allowAtMost": byReplies},
 		"github.com/ulule/limiter/v3":        {"luaIncrScript": noPop, "luaPeekScript": noPop},
-		"github.com/hibiken/asynq":           {"dequeueCmd": pop, "enqueueCmd": noPop, "forwardCmd": byReplies, "listMessagesCmd": noPop},
+		"github.com/hibiken/asynq":           {"dequeueCmd": pop, "enqueueCmd": noPop, "forwardCmd": mayTake, "listMessagesCmd": noPop},
 	} {
 		verdicts := map[string]string{}
 		for name, source := range scriptsOf(t, module) {
-			switch traits := new(command.Judge).Call(redis.NewCmd(t.Context(), "eval", source, 0)).Traits; {
+			judge, eval := new(command.Judge), redis.NewCmd(t.Context(), "eval", source, 0)
+			first := judge.Call(eval)
+			judge.NoteReply(first, []byte(":1\r\n"))
+			switch traits := judge.Call(eval).Traits; {
 			case traits&command.Pop != 0:
 				verdicts[name] = pop
 				require.Contains(t, want, name, "a script of %s is a pop", module)
+			case first.Traits&command.Pop != 0:
+				verdicts[name] = mayTake
 			case traits.DelaysClose():
 				verdicts[name] = byReplies
 			default:

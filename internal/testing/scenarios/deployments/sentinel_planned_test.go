@@ -125,6 +125,10 @@ func writeDuringPlannedFailover(t *testing.T, p plannedFailover) {
 			_, err := c.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Incr(ctx, key).Err() })
 			return err
 		},
+		"batch with a time to live": func(key string) error {
+			_, err := batch.MSetEx(ctx, c, []batch.Pair{{Key: "{" + key + "}", Value: "1"}, {Key: key, Value: "1"}}, time.Hour)
+			return err
+		},
 		"batch": func(key string) error {
 			_, err := batch.MSet(ctx, c, []batch.Pair{{Key: key, Value: "1"}, {Key: "other", Value: "1"}})
 			return err

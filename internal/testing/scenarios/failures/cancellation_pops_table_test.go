@@ -50,6 +50,7 @@ var (
 		"GET and SET in a transaction":   {[][]any{{"get", counterKey}, {"set", counterKey, 0}}, popInTransaction},
 		"Watch that only removes":        {[][]any{firstJob, trimJobs}, popInWatch},
 		"script":                         {cmds: [][]any{{"eval", "return redis.call('lpop', KEYS[1])", 1, jobsKey}}},
+		"script that reads and trims":    {cmds: [][]any{{"eval", "local job = redis.call('lindex', KEYS[1], 0) redis.call('ltrim', KEYS[1], 1, -1) return job", 1, jobsKey}}},
 		"script that returns numbers":    {cmds: [][]any{{"eval", "return tonumber(redis.call('lpop', KEYS[1]))", 1, jobsKey}}},
 	}
 )
