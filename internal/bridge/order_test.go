@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -69,6 +70,8 @@ func TestRemovalWaitsForEarlierWrites(t *testing.T) {
 	} {
 		require.Equal(t, want, callsFor(t, commands), commands)
 	}
+	moves := slices.Repeat([]string{"lrem to 0 a;lpush to a;lrem from 1 a"}, 9)
+	require.Equal(t, strings.Repeat(" lrem", 9)[1:], callsFor(t, strings.Join(moves, ";"))[1], "moves that avoid duplicates")
 }
 
 // The rows concern 10,000 different users, and then 50 that take turns.
