@@ -12,6 +12,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/internal/client/dispatch"
+	"github.com/slotmesh/slotmesh/internal/client/jsonloss"
 	"github.com/slotmesh/slotmesh/internal/client/marks"
 	"github.com/slotmesh/slotmesh/internal/client/optimistic"
 	"github.com/slotmesh/slotmesh/routing"
@@ -33,6 +34,9 @@ var (
 //
 // For a missing key, `change` gets the zero value and false. A new key expires after newKeyTTL, or never if that is 0. An
 // existing key keeps its time to live.
+//
+// With a [batch.JSONCodec], the members of the stored value that V does not know stay, also in nested objects, unless `change`
+// removes their object. If Update cannot tell where they belong, as after `change` has sorted a list, it fails and writes nothing.
 //
 // After [DeleteKey], Update returns the zero value, and after [SkipWrite] the old value. After any other error of `change`,
 // it writes nothing and returns that error unchanged. Test for your own errors before you call [OutcomeOf], which says
@@ -175,6 +179,9 @@ func (u *updateCall[V]) decode(stored string, found bool) (value V, err error) {
 
 func (u *updateCall[V]) write(ctx context.Context, stored string, found bool, value V) error {
 	data, err := u.codec.Encode(value)
+	if err == nil && found && isJSON(u.codec) {
+		data, err = jsonloss.KeepUnknown(reflect.TypeFor[V](), stored, data)
+	}
 	switch {
 	case err != nil:
 		return notUpdated(fmt.Errorf("encode value: %w", err))
@@ -183,6 +190,15 @@ func (u *updateCall[V]) write(ctx context.Context, stored string, found bool, va
 	default:
 		return optimistic.Create(ctx, swapClient{u.client}, u.key, data, u.newKeyTTL)
 	}
+}
+
+// isJSON reports whether a codec is known to store the JSON of V. One that embeds a JSONCodec may have replaced its methods.
+func isJSON[V any](codec batch.Codec[V]) bool {
+	switch codec.(type) {
+	case batch.JSONCodec[V], *batch.JSONCodec[V]:
+		return true
+	}
+	return false
 }
 
 // A swapClient is an optimistic.Client.

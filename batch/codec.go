@@ -1,7 +1,6 @@
 package batch
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -20,33 +19,25 @@ type Codec[V any] interface {
 //
 // Encode refuses a value that JSON would change without an error. That is a value with one of these:
 //
-//   - data in a field that JSON drops, such as an unexported field, unless the field has the tag `json:"-"`
+//   - data in an unexported field of a struct that has no `json` tag at all
+//   - data in a field that has the JSON name of another field
 //   - a string that is not valid UTF-8
 //   - an integer beyond 2^53 inside an interface such as `any`, which would come back as a rounded float64
 //   - a []byte inside an interface, which would come back as a string in base64
 //
-// Locks and the internal fields of protobuf messages are no data. A type with its own MarshalJSON decides for itself what to keep.
+// Locks are no data. A type with its own method, such as MarshalJSON, MarshalJSONTo or AppendText, decides for itself what to keep.
+//
+// With this codec, slotmesh.Update keeps the members that V does not know, and a slotmesh.Loader loads a row again if it lacks a
+// member. They cannot do that through a codec that wraps or embeds this one.
 type JSONCodec[V any] struct{}
 
-// Encode calls json.Marshal, and checks that nothing is lost.
+// Encode returns the text of json.Marshal, unless that loses something.
 func (JSONCodec[V]) Encode(value V) (string, error) {
-	data, err := json.Marshal(&value) // the pointer lets json find a MarshalJSON with a pointer receiver
-	if err == nil {
-		err = jsonloss.Find(&value, data)
-	}
-	if err != nil {
-		return "", err
-	}
-	return string(data), nil
+	return jsonloss.Marshal(&value) // the pointer lets json find a MarshalJSON with a pointer receiver
 }
 
-// Decode calls json.Unmarshal. It fails if that has rounded an integer inside an interface.
-func (JSONCodec[V]) Decode(data string, value *V) error {
-	if err := json.Unmarshal([]byte(data), value); err != nil {
-		return err
-	}
-	return jsonloss.FindRounded(value, data)
-}
+// Decode is json.Unmarshal. It also fails for text that is not UTF-8, and for an integer that an interface would round.
+func (JSONCodec[V]) Decode(data string, value *V) error { return jsonloss.Unmarshal(data, value) }
 
 // StringCodec stores strings unchanged.
 type StringCodec struct{}

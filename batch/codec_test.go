@@ -2,6 +2,8 @@ package batch_test
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"math/big"
 	"net/netip"
 	"strings"
@@ -13,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/routing"
 )
 
 func encodeErr[V any](value V) error {
@@ -29,14 +32,22 @@ type (
 	named     struct{ Name string }
 	alsoNamed struct{ Name string }
 
-	// message has the shape of a generated protobuf type.
-	message struct {
-		state         *int
-		sizeCache     int32
-		unknownFields []byte
-		hiddenName    string
-		Name          string
+	// A tagged struct has said what it stores.
+	tagged struct {
+		Name   string `json:"name"`
+		Price  money
+		loaded bool
 	}
+
+	// opaque has the shape of a message with the opaque API of protobuf.
+	opaque struct {
+		sizeCache  int32
+		hiddenName string
+	}
+
+	// These have only the methods that encoding/json/v2 has added.
+	amount struct{ cents int64 }
+	email  struct{ text string }
 
 	event struct {
 		time.Time
@@ -50,7 +61,20 @@ type (
 	guard struct{ sync.RWMutex }
 )
 
-func (*message) ProtoReflect() {}
+func (*opaque) ProtoReflect() {}
+
+func (a amount) MarshalJSONTo(e *jsontext.Encoder) error { return e.WriteToken(jsontext.Int(a.cents)) }
+
+func (a *amount) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	return jsonv2.UnmarshalDecode(d, &a.cents)
+}
+
+func (e email) AppendText(b []byte) ([]byte, error) { return append(b, e.text...), nil }
+
+func (e *email) UnmarshalText(text []byte) error {
+	e.text = string(text)
+	return nil
+}
 
 func (o *optionalTime) UnmarshalJSON(data []byte) error {
 	o.IsSet = true
@@ -69,6 +93,18 @@ func TestJSONCodecRefusesWhatJSONWouldChange(t *testing.T) {
 		named
 		*alsoNamed
 	}
+	type route struct {
+		From named `json:",embed"`
+		To   named `json:",embed"`
+	}
+	type open struct {
+		Name string
+		Rest map[string]int `json:",embed"`
+	}
+	type priced struct {
+		amount
+		Currency string `json:"currency"`
+	}
 	for reason, errs := range map[string][]error{
 		"field cents of batch_test.money is not exported": {
 			encodeErr(money{350}), encodeErr(&money{350}), encodeErr([1]money{{350}}), encodeErr(map[int]money{1: {350}}),
@@ -76,20 +112,24 @@ func TestJSONCodecRefusesWhatJSONWouldChange(t *testing.T) {
 			encodeErr(tree{Children: []*tree{nil, {Children: []*tree{{Price: money{350}}}}}}),
 		},
 		"is not exported": {
-			encodeErr(&counted), encodeErr(&message{hiddenName: "a"}),
+			encodeErr(&counted), encodeErr(tagged{Price: money{350}}), encodeErr(&opaque{hiddenName: "a"}),
 			encodeErr(map[string]big.Int{"its method needs a pointer": *big.NewInt(1)}),
 		},
-		"has the JSON name of another field": {encodeErr(shadowed{named{"a"}, "b"}), encodeErr(ambiguous{named: named{"a"}})},
-		"field Title of batch_test.event":    {encodeErr(event{time.Now(), "launch"})},
+		"has the JSON name of another field": {
+			encodeErr(shadowed{named{"a"}, "b"}), encodeErr(ambiguous{named: named{"a"}}), encodeErr(route{named{"a"}, named{"b"}}),
+		},
+		"member with the JSON name of another field": {encodeErr(open{Rest: map[string]int{"name": 1}})},
+		"field Title of batch_test.event":            {encodeErr(event{time.Now(), "launch"}), encodeErr(struct{ event }{event{time.Now(), "launch"}})},
+		"field Currency":                             {encodeErr(priced{amount{350}, "EUR"})},
 		"not valid UTF-8": {
 			encodeErr(binary), encodeErr([]named{{binary}}), encodeErr(map[string]int{binary: 1}), encodeErr[any](binary),
-			encodeErr(map[string]any{binary: 1}), encodeErr(map[string]any{"a": &named{binary}}),
+			encodeErr(map[string]any{binary: 1}), encodeErr(email{binary}), encodeErr(map[string]any{"a": &named{binary}}),
 		},
 		"base64": {encodeErr(map[string]any{"name": []byte("s3cr3t")}), encodeErr[any](struct{ Name []byte }{[]byte("a")})},
 		"beyond 2^53": {
 			encodeErr[any](int64(large)), encodeErr([]any{int64(-large)}), encodeErr(map[string]any{"a": []uint64{large}}),
 			encodeErr[any](struct{ ID int64 }{large}), encodeErr[any](json.Number("9007199254740993")),
-			encodeErr[any](new(big.Int).Lsh(big.NewInt(1), 80)),
+			encodeErr[any](amount{large}), encodeErr[any](new(big.Int).Lsh(big.NewInt(1), 80)),
 		},
 	} {
 		for i, err := range errs {
@@ -127,7 +167,7 @@ func TestJSONCodecAcceptsWhatJSONKeeps(t *testing.T) {
 	}
 	for i, err := range []error{
 		encodeErr(locked), encodeErr(money{}), encodeErr[*money](nil), encodeErr[any](nil), encodeErr[any](quoted{1 << 60}),
-		encodeErr(&message{state: new(int), sizeCache: 7, unknownFields: []byte{1}, Name: "a"}),
+		encodeErr(tagged{Name: "a", loaded: true}), encodeErr(&opaque{sizeCache: 1}), encodeErr([]amount{{350}}), encodeErr(map[email]email{{"a"}: {"b"}}),
 		encodeErr(time.Now()), encodeErr(netip.IPv6Loopback()), encodeErr([]big.Int{*big.NewInt(1 << 60)}), encodeErr(json.RawMessage(`"\ufffd"`)),
 		encodeErr(event{Time: time.Now()}), encodeErr(optionalTime{time.Now(), true}),
 	} {
@@ -154,14 +194,38 @@ func TestJSONCodecRefusesToRoundAStoredInteger(t *testing.T) {
 	}
 }
 
-func TestValueThatJSONWouldChangeIsNotWritten(t *testing.T) {
+func TestJSONCodecRefusesStoredTextThatIsNotUTF8(t *testing.T) {
+	for _, stored := range []string{"{\"Name\":\"s3cr3t\xe9\"}", "{\"Other\":\"\xe9\"}", `{"Name":"\ud800"}`} {
+		err := batch.JSONCodec[named]{}.Decode(stored, new(named))
+		require.Error(t, err, stored)
+		require.NotContains(t, err.Error(), "s3cr3t")
+	}
+}
+
+func TestValueThatJSONWouldChangeFailsOnlyItsKey(t *testing.T) {
 	runLargeCall(t, "MSetAs", func(c *largeCall) {
-		items := []batch.Item[money]{{Key: "a"}, {Key: "s3cr3t", Value: money{350}}}
-		done, err := batch.MSetAs(c.Context(), c.client, batch.JSONCodec[money]{}, items)
-		require.Nil(c, done)
+		ctx, codec := c.Context(), batch.JSONCodec[money]{}
+		done, err := batch.MSetAs(ctx, c.client, codec, []batch.Item[money]{{Key: "{a}1"}, {Key: "{a}2", Value: money{350}}})
+		require.Nil(c, done, "a call in one slot is atomic")
 		require.ErrorContains(c, err, "encode item 1: JSON would change")
-		require.NotContains(c, err.Error(), "s3cr3t")
-		require.Zero(c, c.client.DBSize(c.Context()).Val())
+		require.Zero(c, c.client.DBSize(ctx).Val())
+
+		done, err = batch.MSetAs(ctx, c.client, codec, []batch.Item[money]{{Key: "a"}, {Key: "s3cr3t", Value: money{350}}})
+		for _, err := range []error{err, done.Retry(ctx, c.client)} {
+			require.ErrorContains(c, err, "1 of 2 keys failed; position 1: mset: encode item 1: JSON would change")
+			require.NotContains(c, err.Error(), "s3cr3t")
+		}
+		require.Equal(c, routing.NotExecuted, done.Outcome(1))
+		require.EqualValues(c, 1, done.Count())
+		require.Equal(c, []any{"{}", nil}, c.client.MGet(ctx, "a", "s3cr3t").Val())
+
+		for _, strategy := range []batch.Strategy{batch.Serial, batch.Pipelined, batch.Parallel} { // some nodes get no key at all
+			items := []batch.Item[money]{{Key: "a", Value: money{350}}, {Key: "b", Value: money{350}}, {Key: "{c}1"}, {Key: "{c}2"}}
+			done, err = batch.MSetAs(ctx, c.client, codec, items, batch.WithStrategy(strategy), batch.WithLimits(batch.Limits{Keys: 1}))
+			require.ErrorContains(c, err, "2 of 4 keys failed")
+			require.EqualValues(c, 2, done.Count())
+			require.ErrorContains(c, done.Retry(ctx, c.client), "2 of 4 keys failed")
+		}
 	})
 }
 

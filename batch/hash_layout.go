@@ -53,12 +53,13 @@ func layoutOf(t reflect.Type) *hashLayout {
 	}
 	l := new(hashLayout)
 	if t.Kind() != reflect.Struct {
-		l.unreadable = fmt.Errorf("bad type %v: want a struct", t)
+		l.unreadable = errors.New("want a struct")
 	} else if l.addLevels(t); len(l.fields) == 0 {
-		l.unreadable = fmt.Errorf("bad type %v: want at least one field with a tag such as `redis:\"name\"`", t)
+		l.unreadable = errors.New("want at least one field with a tag such as `redis:\"name\"`")
 	}
 	switch {
 	case l.unreadable != nil:
+		l.unreadable = fmt.Errorf("bad type %v: %w", t, l.unreadable)
 		l.unwritable = l.unreadable
 	case l.unwritable != nil:
 		l.unwritable = fmt.Errorf("bad type %v: %w", t, l.unwritable)
@@ -89,7 +90,7 @@ func (l *hashLayout) addLevels(t reflect.Type) {
 				depths[name] = len(path)
 				f := hashField{name, path, slices.Contains(strings.Split(options, ","), "omitempty"), formatterOf(inner)}
 				l.fields, l.names = append(l.fields, f), append(l.names, name)
-				l.noteUnwritable(field, f, isTaken)
+				l.noteProblem(field, f, isTaken)
 			case field.Anonymous && inner.Kind() == reflect.Struct && !slices.Contains(p.types, inner):
 				parts = append(parts, part{path, append(slices.Clip(p.types), inner)})
 			}
@@ -100,15 +101,27 @@ func (l *hashLayout) addLevels(t reflect.Type) {
 	}
 }
 
-func (l *hashLayout) noteUnwritable(field reflect.StructField, f hashField, isTaken bool) {
+func (l *hashLayout) noteProblem(field reflect.StructField, f hashField, isTaken bool) {
 	switch {
 	case isTaken:
-		l.unwritable = fmt.Errorf("two fields have the name %q", f.name)
+		l.unreadable = fmt.Errorf("two fields have the name %q", f.name)
 	case !field.IsExported():
-		l.unwritable = fmt.Errorf("the field %s is not exported", field.Name)
+		l.unreadable = fmt.Errorf("the field %s is not exported", field.Name)
 	case f.format == nil:
 		l.unwritable = fmt.Errorf("the field %s could not be read back: instead of %v, use a named type with both MarshalText and UnmarshalText", field.Name, field.Type)
+		if !readsItself(withoutPointer(field.Type)) {
+			l.unreadable = l.unwritable
+		}
 	}
+}
+
+// readsItself reports whether go-redis's Scan calls a method of t. HMGetAs needs no method that writes it.
+func readsItself(t reflect.Type) bool {
+	switch reflect.New(t).Interface().(type) {
+	case redis.Scanner, encoding.TextUnmarshaler, encoding.BinaryUnmarshaler:
+		return true
+	}
+	return false
 }
 
 func withoutPointer(t reflect.Type) reflect.Type {

@@ -23,11 +23,11 @@ import (
 // to live that is not 0.
 //
 // V may have up to 3,000 fields. A field is a string, a []byte, a number or a bool, or it has MarshalText or
-// MarshalBinary with its inverse, or it points to one of these. Any other type is a bad argument, and so is a value
-// that cannot be encoded.
+// MarshalBinary with its inverse, or it points to one of these. Any other type is a bad argument. A value that
+// cannot be encoded fails only its key, as NotExecuted.
 //
 // A hash that needs more than HSET is written by a script, so the ACL user needs +evalsha +eval +hset +hdel +hlen
-// +pexpire.
+// +pexpire. If one that the hash needs is refused, nothing of it is written.
 func HSetAs[V any](ctx context.Context, x Executor, items []Item[V], opts ...Option) (*Results, error) {
 	keys := make([]string, len(items))
 	r := resultsOf("hset", keys)
@@ -41,6 +41,7 @@ func HSetAs[V any](ctx context.Context, x Executor, items []Item[V], opts ...Opt
 	}
 	n := len(items) * len(layout.fields)
 	w := &hashWrites{results: r, fields: layout.fields, ttls: make([]time.Duration, len(items)), texts: make([]string, 0, n), present: make([]bool, 0, n)}
+	w.refusals = make(map[int]error)
 	var value V // a copy, because a marshaler with a pointer receiver could change the caller's item
 	record := reflect.ValueOf(&value).Elem()
 	for i := range items {
@@ -49,7 +50,7 @@ func HSetAs[V any](ctx context.Context, x Executor, items []Item[V], opts ...Opt
 			return nil, badArguments("hset", err)
 		}
 		if err := w.add(record); err != nil {
-			return nil, badArguments("hset", fmt.Errorf("encode item %d: %w", i, err))
+			w.refusals[i] = badArguments("hset", fmt.Errorf("encode item %d: %w", i, err))
 		}
 	}
 	return r, r.run(ctx, x, set, w)
@@ -58,24 +59,25 @@ func HSetAs[V any](ctx context.Context, x Executor, items []Item[V], opts ...Opt
 // hashWrites implements HSetAs.
 type hashWrites struct {
 	defaults
-	results *Results
-	fields  []hashField
-	ttls    []time.Duration
+	results  *Results
+	fields   []hashField
+	ttls     []time.Duration
+	refusals map[int]error // of the items that could not be encoded
 
 	// These have one element for each field of each item. A field that is not present is deleted.
 	texts   []string
 	present []bool
 }
 
-func (w *hashWrites) add(record reflect.Value) error {
+func (w *hashWrites) add(record reflect.Value) (refusal error) {
 	for f := range w.fields {
 		text, ok, err := w.fields[f].text(record)
-		if err != nil {
-			return fmt.Errorf("field %q: %w", w.fields[f].name, err)
+		if err != nil && refusal == nil {
+			refusal = fmt.Errorf("field %q: %w", w.fields[f].name, err)
 		}
 		w.texts, w.present = append(w.texts, text), append(w.present, ok)
 	}
-	return nil
+	return refusal
 }
 
 func (w *hashWrites) slot(i int) uint16 { return hashtag.Slot(w.results.Key(i)) }
@@ -94,6 +96,7 @@ func (w *hashWrites) size(i int) int {
 
 // prune keeps the last item of each key, which sets or deletes all fields. Without a time to live, it keeps that of an earlier item.
 func (w *hashWrites) prune(parts []Part) {
+	w.results.refuse(parts, func(i int) error { return w.refusals[i] })
 	w.results.keepLastWrites(parts)
 	for last, earlier := range w.results.overwritten {
 		for n := len(earlier) - 1; n >= 0 && w.ttls[last] == 0; n-- {

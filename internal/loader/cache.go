@@ -222,12 +222,15 @@ func (c *Cache) Get(ctx context.Context, keys []string, shared []bool, source So
 	call.fill(ctx, append(missing, uncached...))
 	if bad := call.decode(all, decode); len(bad) > 0 {
 		c.counters.undecodable.Add(int64(len(bad)))
-		c.warn("a cached value cannot be decoded, and is loaded again")
+		c.warn("a cached value cannot be decoded or lacks a field, and is loaded again")
 		call.fill(ctx, call.discard(ctx, bad))
 
 		// Another release may have been quicker, and have stored its own format again. Do not compete with it.
 		bad = call.decode(bad, decode)
-		call.fill(ctx, call.bypassAll(ctx, bad, errOtherFormat))
+		for _, i := range bad {
+			call.results[i] = Result{CacheErr: errOtherFormat}
+		}
+		call.fill(ctx, bad)
 		call.decode(bad, decode)
 	}
 	return call.count(), Hits{call.results, aliases}

@@ -19,7 +19,7 @@ import (
 // Reasons to do without the cache, or not to store a row, that are no error of a command.
 var (
 	errNotDeleted      = errors.New("the cached value may be outdated, because Invalidate could not delete it yet")
-	errOtherFormat     = errors.New("another process keeps storing a value that the codec cannot decode")
+	errOtherFormat     = errors.New("another process keeps storing a value that the codec cannot decode, or that lacks a field")
 	errLockedLong      = errors.New("other loads have kept the key locked for longer than LoaderOptions.LoadTimeout")
 	errDelayedByOthers = errors.New("the loads of other callers have taken half of the time of the call")
 	errSharedKey       = errors.New("different IDs have this key: LoaderOptions.Key should give each ID its own")

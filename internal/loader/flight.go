@@ -17,14 +17,19 @@ type flightKey struct {
 	key      string
 	alias    alias
 	uncached bool
-	spare    bool   // see spare.go
-	set      uint64 // for a spare, a hash of the keys that its calls are waiting for
+	// uncacheable means that the row itself is why the flight is uncached. That is no outage, so Options.MaxUncached does not apply.
+	uncacheable bool
+	spare       bool   // see spare.go
+	set         uint64 // for a spare, a hash of the keys that its calls are waiting for
 }
 
 // row returns the key under which the queries of a flight are counted.
 func (k flightKey) row() flightKey {
-	return flightKey{key: k.key, alias: k.alias, uncached: k.uncached, spare: k.spare}
+	return flightKey{key: k.key, alias: k.alias, uncached: k.uncached, uncacheable: k.uncacheable, spare: k.spare}
 }
+
+// isLimited reports whether the query of a flight counts for Options.MaxUncached.
+func (k flightKey) isLimited() bool { return k.uncached && !k.uncacheable }
 
 // A flight is one attempt to get the result for a missing key. It belongs to no call: any call that waits in it may
 // load the key or poll its lock, and any may leave. Cache.mu guards it.
@@ -190,7 +195,7 @@ func (c *call) waitError(f *flight, cause error) error {
 	switch {
 	case f.state == unclaimed && !c.hasPermit(false):
 		return fmt.Errorf("slotmesh: waiting while %d other loads run (see LoaderOptions.MaxLoads): %w", c.queue.loads, cause)
-	case f.state == unclaimed && !c.hasPermit(f.uncached):
+	case f.state == unclaimed && !c.hasPermit(f.isLimited()):
 		return fmt.Errorf("slotmesh: the cache has failed, and %d other loads run without it (see LoaderOptions.MaxUncachedLoads): %w", c.queue.uncached, cause)
 	case f.state == locked:
 		return fmt.Errorf("slotmesh: waiting for the load of another caller: %w", cause)
@@ -204,11 +209,14 @@ func (c *call) waitError(f *flight, cause error) error {
 // join adds a wait to the flight of its key. It starts a flight if there is none that the call can use.
 func (c *Cache) join(w *wait) {
 	name := w.call.keys[w.position]
-	if refusal := c.unencodable[name]; refusal != nil && w.alias.private == nil {
+	refusal := c.unencodable[name]
+	if refusal != nil && w.alias.private == nil {
 		w.alias.private = new(origin)
 		w.result().CacheErr = cmp.Or(w.result().CacheErr, refusal)
 	}
-	key := flightKey{name, w.alias, w.spare || w.result().CacheErr != nil, w.spare, w.set}
+	reason := w.result().CacheErr
+	uncacheable := !w.spare && reason != nil && (refusal != nil || reason == errOtherFormat || reason == errSharedKey)
+	key := flightKey{name, w.alias, w.spare || reason != nil, uncacheable, w.spare, w.set}
 	f := c.flights[key]
 	if f == nil || (f.unstored && f.queried <= w.call.began) {
 		f = &flight{flightKey: key, queried: math.MaxUint64, unstored: key.uncached}

@@ -49,9 +49,9 @@ func (l *load) claim(uncached bool) {
 		if w.twin != nil && w.twin.claimedBy == l {
 			continue // a query gets no key twice
 		}
-		if uncached && !l.uncached {
+		if f.isLimited() && !l.uncached {
 			if c.opts.MaxUncached > 0 && c.queue.uncached == c.opts.MaxUncached {
-				return
+				continue
 			}
 			l.uncached = true
 			c.queue.uncached++

@@ -18,7 +18,7 @@ import (
 // succeed. So the newest goes first.
 type queue struct {
 	calls           list.List // of *call, the oldest first
-	loads, uncached int       // permits in use; those for loads without the cache count in both
+	loads, uncached int       // permits in use; those for the keys of a failed shard count in both
 
 	running  map[flightKey][]*flight // the flights without the cache whose queries have a permit
 	borrowed list.List               // of func(), which cancels the query of a refresh so that its permit returns; the newest first
@@ -85,7 +85,7 @@ func (c *Cache) mayRideAlong(f *flight) bool {
 // permitsOf returns how many permits the key of a flight has, or may still take besides its spares.
 func (c *Cache) permitsOf(f *flight) int {
 	permits := 1 // for the load that has its lock
-	if n := len(c.queue.running[flightKey{key: f.key, alias: f.alias, uncached: true}]); n > 0 {
+	if n := len(c.queue.running[flightKey{key: f.key, alias: f.alias, uncached: true, uncacheable: f.uncacheable}]); n > 0 {
 		permits = max(n, c.uncachedPermits()/2)
 	}
 	return permits + len(c.queue.running[flightKey{key: f.key, alias: f.alias, uncached: true, spare: true}])
@@ -100,7 +100,7 @@ func (c *call) askForPermit() {
 	needs, onlyUncached := false, true
 	for _, w := range c.waits {
 		if w.needsQuery() {
-			needs, onlyUncached = true, onlyUncached && w.flight.uncached
+			needs, onlyUncached = true, onlyUncached && w.flight.isLimited()
 		}
 	}
 	c.onlyUncached = onlyUncached

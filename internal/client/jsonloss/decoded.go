@@ -1,40 +1,44 @@
 package jsonloss
 
 import (
-	"encoding"
-	"encoding/json"
+	"bytes"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
+	"errors"
 	"reflect"
-	"strings"
+	"strconv"
 )
 
-// FindRounded returns an [*Error] if json.Unmarshal has rounded an integer of `encoded`, to put it into an empty interface
-// behind the pointer. Another program may have stored that integer, and an update would write the rounded one back.
-func FindRounded(pointer any, encoded string) error {
-	if decoded.find(reflect.ValueOf(pointer).Elem()) == nil {
-		return nil
+// Unmarshal is json.Unmarshal, but fails if the text is not UTF-8, or has an integer that an empty interface would round.
+// Another program may have stored such a text, and an update would write the changed one back.
+func Unmarshal(text string, pointer any) error {
+	if shapeOf(reflect.TypeOf(pointer)).hasInterface {
+		return jsonv2.Unmarshal([]byte(text), pointer, exactOptions)
 	}
-	// The value has a large float64, which may be just what was stored.
-	text, _ := json.Marshal(pointer)
-	before, after := countDigitRuns(encoded), countDigitRuns(string(text))
-	for digits, n := range before {
-		var rounded float64
-		if after[digits] < n && json.Unmarshal([]byte(digits), &rounded) == nil && rounded >= maxExact {
-			if instead, _ := json.Marshal(rounded); string(instead) != digits && strings.Contains(string(text), string(instead)) {
-				return errLargeInteger
-			}
-		}
+	return jsonv2.Unmarshal([]byte(text), pointer, options)
+}
+
+// exactOptions cost a lookup for each value, so only the types that need them get them.
+var exactOptions = jsonv2.JoinOptions(options, jsonv2.WithUnmarshalers(jsonv2.UnmarshalFromFunc(unmarshalExactly)))
+
+func unmarshalExactly(d *jsontext.Decoder, target *any) error {
+	if d.PeekKind() != '0' || *target != nil {
+		return errors.ErrUnsupported // the usual rules apply
 	}
+	literal, err := d.ReadValue()
+	if err != nil {
+		return err
+	}
+	n, err := strconv.ParseFloat(string(literal), 64)
+	if err != nil {
+		return errHugeNumber
+	}
+	isLargeInteger := (n >= maxExact || n <= -maxExact) && !bytes.ContainsAny(literal, ".eE")
+	if isLargeInteger && strconv.FormatFloat(n, 'f', -1, 64) != string(literal) {
+		return errLargeInteger
+	}
+	*target = n
 	return nil
 }
 
-func countDigitRuns(text string) map[string]int {
-	counts := make(map[string]int)
-	for run := range strings.FieldsFuncSeq(text, func(r rune) bool { return r < '0' || r > '9' }) {
-		counts[run]++
-	}
-	return counts
-}
-
-func unmarshalsItself(t reflect.Type) bool {
-	return t.Implements(reflect.TypeFor[json.Unmarshaler]()) || t.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
-}
+var errHugeNumber = &Error{"a number in an interface is beyond the range of a float64: use a json.Number"}

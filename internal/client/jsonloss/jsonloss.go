@@ -1,19 +1,22 @@
-// Package jsonloss finds the data that package encoding/json would drop or change without an error.
+// Package jsonloss keeps package encoding/json from dropping or changing data without an error.
 //
-// It compiles one check for each type. A check visits only the parts of a value that can lose something, so most types
-// cost a map lookup and two searches in the encoded text.
+//	[Marshal]      refuses a value that would not come back
+//	[Unmarshal]    refuses a text that would be changed
+//	[FindMissing]  notices a text from a type with fewer fields
+//	[KeepUnknown]  keeps the members of a text from a type with more fields
+//
+// Each type is compiled once. The check of Marshal visits only the parts of a value that can lose something, so most types
+// cost a map lookup.
 package jsonloss
 
 import (
-	"bytes"
-	"encoding"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
-	"math"
 	"reflect"
 	"strconv"
 	"sync"
-	"unicode/utf8"
 )
 
 // An Error says what JSON would change. It names types and fields, but quotes no data.
@@ -27,24 +30,30 @@ var (
 	errLargeInteger = &Error{"an integer beyond 2^53 in an interface comes back as a rounded float64: give it an integer type"}
 )
 
-// Find returns an [*Error] if the value behind the pointer would not come back from `encoded`, which json.Marshal has made of
-// that pointer. The success of json.Marshal proves that the value has no cycle.
-func Find(pointer any, encoded []byte) error {
-	var m mode
-	// JSON has U+FFFD in place of each invalid byte, so the strings need a look only if that character appears.
-	if bytes.Contains(encoded, []byte(`\ufffd`)) || bytes.Contains(encoded, []byte("\ufffd")) {
-		m = withStrings
+// options give the bytes of package encoding/json, but do not replace invalid UTF-8 with U+FFFD.
+var options = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false))
+
+// Marshal is json.Marshal, but returns an [*Error] if the value behind the pointer would not come back.
+func Marshal(pointer any) (string, error) {
+	data, err := jsonv2.Marshal(pointer, options)
+	if err != nil {
+		if _, err := json.Marshal(pointer); err != nil { // the error for invalid UTF-8 is not exported
+			return "", err
+		}
+		return "", errBinaryString
 	}
-	return m.find(reflect.ValueOf(pointer).Elem())
+	if err := typed.find(reflect.ValueOf(pointer).Elem()); err != nil { // the encoder has proved that there is no cycle
+		return "", err
+	}
+	return string(data), nil
 }
 
-// A mode says what a check looks for, besides dropped fields.
+// A mode says how a value is decoded.
 type mode uint8
 
 const (
-	withStrings mode = 1 << iota
-	untyped          // the value is inside an empty interface, so its numbers are decoded as float64
-	decoded          // look only for numbers that decoding may have rounded
+	typed   mode = iota
+	untyped      // the value is inside an empty interface, so its numbers are decoded as float64
 	modes
 )
 
@@ -70,36 +79,25 @@ func (m mode) find(v reflect.Value) error {
 }
 
 // findInAny is a short way for the usual contents of an empty interface. Reflection would allocate for each entry of a map.
-func (m mode) findInAny(value any) error {
+func findInAny(value any) error {
 	switch value := value.(type) {
-	case nil, bool:
-	case float64:
-		return errorIf(m == decoded && math.Abs(value) >= maxExact, errLargeInteger)
-	case string:
-		return m.findInString(value)
+	case nil, bool, float64, string:
 	case []any:
 		for _, element := range value {
-			if err := m.findInAny(element); err != nil {
+			if err := findInAny(element); err != nil {
 				return err
 			}
 		}
 	case map[string]any:
-		for key, element := range value {
-			if err := m.findInString(key); err != nil {
-				return err
-			}
-			if err := m.findInAny(element); err != nil {
+		for _, element := range value {
+			if err := findInAny(element); err != nil {
 				return err
 			}
 		}
 	default:
-		return (m | untyped).find(reflect.ValueOf(value))
+		return untyped.find(reflect.ValueOf(value))
 	}
 	return nil
-}
-
-func (m mode) findInString(s string) error {
-	return errorIf(m&withStrings != 0 && !utf8.ValidString(s), errBinaryString)
 }
 
 func errorIf(condition bool, err error) error {
@@ -132,10 +130,6 @@ func (c compiler) compile(t reflect.Type, m mode) check {
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer, kind == reflect.Interface:
 		return c.byKind(t, m)
-	case m == decoded && unmarshalsItself(reflect.PointerTo(t)):
-		return nil
-	case m == decoded:
-		return c.byKind(t, m)
 	case marshalsItself(t), t == reflect.TypeFor[json.Number]():
 		return checkMarshaler(t, m)
 	case marshalsItself(reflect.PointerTo(t)): // package json cannot call that method for the element of a map, for example
@@ -159,29 +153,25 @@ const maxExact = 1 << 53
 
 func (c compiler) byKind(t reflect.Type, m mode) check {
 	switch t.Kind() {
-	case reflect.String:
-		if m&withStrings != 0 {
-			return func(v reflect.Value) error { return m.findInString(v.String()) }
-		}
 	case reflect.Int, reflect.Int64:
-		if m&untyped != 0 {
+		if m == untyped {
 			return func(v reflect.Value) error {
 				return errorIf(v.Int() > maxExact || v.Int() < -maxExact, errLargeInteger)
 			}
 		}
 	case reflect.Uint, reflect.Uint64, reflect.Uintptr:
-		if m&untyped != 0 {
+		if m == untyped {
 			return func(v reflect.Value) error { return errorIf(v.Uint() > maxExact, errLargeInteger) }
 		}
 	case reflect.Interface:
 		if t.NumMethod() == 0 {
-			return func(v reflect.Value) error { return m.findInAny(v.Interface()) }
+			return func(v reflect.Value) error { return findInAny(v.Interface()) }
 		}
 		return checkTarget(m.find) // only an UnmarshalJSON can decode it, which knows the types
 	case reflect.Pointer:
 		return checkTarget(c.check(t.Elem(), m))
 	case reflect.Slice, reflect.Array:
-		if m&untyped != 0 && t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 {
+		if m == untyped && t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 {
 			return func(v reflect.Value) error { return errorIf(v.Len() > 0, errUntypedBytes) }
 		}
 		return checkElements(c.check(t.Elem(), m))
@@ -221,18 +211,15 @@ func checkElements(element check) check {
 
 func (c compiler) checkMap(t reflect.Type, m mode) check {
 	if t == reflect.TypeFor[map[string]any]() {
-		return func(v reflect.Value) error { return m.findInAny(v.Interface()) }
+		return func(v reflect.Value) error { return findInAny(v.Interface()) }
 	}
-	element, withKeys := c.check(t.Elem(), m), m&withStrings != 0 && t.Key().Kind() == reflect.String
-	if element == nil && !withKeys {
+	element := c.check(t.Elem(), m)
+	if element == nil {
 		return nil
 	}
 	return func(v reflect.Value) error {
 		for entry := v.MapRange(); entry.Next(); {
-			if withKeys && !utf8.ValidString(entry.Key().String()) {
-				return errBinaryString
-			}
-			if err := element.run(entry.Value()); err != nil {
+			if err := element(entry.Value()); err != nil {
 				return err
 			}
 		}
@@ -240,15 +227,11 @@ func (c compiler) checkMap(t reflect.Type, m mode) check {
 	}
 }
 
-func marshalsItself(t reflect.Type) bool {
-	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
-}
-
 // checkMarshaler returns the check for a type that chooses its own encoding. It trusts that choice, with two exceptions: the
 // method may belong to an embedded field, and no method decodes a number inside an empty interface.
 func checkMarshaler(t reflect.Type, m mode) check {
 	siblings := checkSiblingsOfMarshaler(t)
-	if m&untyped == 0 {
+	if m == typed {
 		return siblings
 	}
 	return func(v reflect.Value) error {

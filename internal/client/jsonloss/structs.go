@@ -1,24 +1,13 @@
 package jsonloss
 
 import (
-	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 )
-
-// A field belongs to a struct, or to a struct that is embedded in it.
-type field struct {
-	reflect.StructField // Index is the path from the outer struct
-
-	owner    reflect.Type
-	jsonName string // "" if JSON cannot see the field
-	isNamed  bool   // the tag gives the name
-	isQuoted bool   // the tag has the option "string"
-}
 
 func (c compiler) checkStruct(t reflect.Type, m mode) check {
 	type step struct {
@@ -26,19 +15,18 @@ func (c compiler) checkStruct(t reflect.Type, m mode) check {
 		check check
 	}
 	var steps []step
-	fields := fieldsOf(t, nil, nil)
-	for i, f := range fields {
+	for _, f := range fieldsOf(t) {
 		var ofField check
 		switch {
-		case m == decoded && f.jsonName == "":
-		case m == decoded:
-			ofField = c.check(f.Type, m)
-		case f.jsonName == "":
+		case f.role == asFallback:
+			ofField = f.checkFallback(t, c.check(f.Type, m))
+		case f.isExempt, f.role == unexported && isLeftOut(f.owner, f.StructField):
+		case f.role == unexported:
 			ofField = f.refuseData("is not exported: export it")
-		case isHidden(fields, i):
+		case f.role == displaced:
 			ofField = f.refuseData("has the JSON name of another field: rename it")
-		case f.isQuoted:
-			ofField = c.check(f.Type, m&^untyped)
+		case f.has("string") && isNumber(withoutPointer(f.Type)):
+			ofField = c.check(f.Type, typed)
 		default:
 			ofField = c.check(f.Type, m)
 		}
@@ -63,56 +51,57 @@ func (c compiler) checkStruct(t reflect.Type, m mode) check {
 	}
 }
 
-// fieldsOf returns the fields of t that can have data, with those of embedded structs as package json sees them. `index` is
-// the path to t, which leads through the structs in `outer`.
-func fieldsOf(t reflect.Type, index []int, outer []reflect.Type) (fields []field) {
-	outer = append(slices.Clip(outer), t)
-	for declared := range t.Fields() {
-		if isExempt(t, declared) {
-			continue
-		}
-		f := field{StructField: declared, owner: t}
-		f.Index = slices.Concat(index, f.Index)
-		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		target := withoutPointer(f.Type)
-		embedsStruct := f.Anonymous && target.Kind() == reflect.Struct
-		switch {
-		case embedsStruct && name == "" && slices.Contains(outer, target): // JSON visits each embedded type once
-		case embedsStruct && name == "":
-			fields = append(fields, fieldsOf(target, f.Index, outer)...)
-			continue
-		case embedsStruct, f.IsExported():
-			f.jsonName, f.isNamed = cmp.Or(name, f.Name), name != ""
-			f.isQuoted = slices.Contains(strings.Split(options, ","), "string")
-		}
-		fields = append(fields, f)
-	}
-	return fields
+func isNumber(t reflect.Type) bool {
+	zero := reflect.Zero(t)
+	return zero.CanInt() || zero.CanUint() || t == reflect.TypeFor[json.Number]()
 }
 
-// isHidden reports whether another field with the same JSON name displaces field i. The shallower field wins, and then the one
-// whose tag gives the name. In a tie, JSON drops both.
-func isHidden(fields []field, i int) bool {
-	f := fields[i]
-	for k, other := range fields {
-		if k == i || other.jsonName != f.jsonName {
-			continue
+// checkFallback adds to the check of a fallback that none of its members would be read into another field of t.
+func (f field) checkFallback(t reflect.Type, values check) check {
+	err := f.dropped("has a member with the JSON name of another field: remove that member")
+	return func(v reflect.Value) error {
+		var names []string
+		switch target := reflect.Indirect(v); target.Kind() {
+		case reflect.Map:
+			for _, key := range target.MapKeys() {
+				names = append(names, key.String())
+			}
+		case reflect.Slice:
+			if raw := jsontext.Value(target.Bytes()); raw.Kind() == '{' {
+				for _, member := range parse(string(raw)).children {
+					names = append(names, member.name)
+				}
+			}
 		}
-		if len(other.Index) < len(f.Index) || (len(other.Index) == len(f.Index) && (other.isNamed || !f.isNamed)) {
-			return true
+		s := shapeOf(t)
+		if slices.ContainsFunc(names, func(name string) bool { return s.find(name) >= 0 }) {
+			return err
 		}
+		return values.run(v)
 	}
-	return false
 }
 
 // isExempt reports whether a field is not meant to be stored.
-func isExempt(owner reflect.Type, f reflect.StructField) bool {
-	if f.Tag.Get("json") == "-" || f.Name == "_" || isLock(withoutPointer(f.Type)) {
+func isExempt(f reflect.StructField) bool {
+	return f.Tag.Get("json") == "-" || f.Name == "_" || isLock(withoutPointer(f.Type))
+}
+
+// isLeftOut reports whether the author of a struct has chosen what JSON stores of it, and has not chosen this unexported field.
+func isLeftOut(owner reflect.Type, f reflect.StructField) bool {
+	if f.IsExported() || hasTag(f) {
+		return false
+	}
+	if slices.ContainsFunc(slices.Collect(owner.Fields()), hasTag) {
 		return true
 	}
-	// The generator of protobuf adds these fields to each message. Its opaque API keeps real data in other unexported fields.
+	// A protobuf message without fields, such as Empty, has no tag. Nor has one of the opaque API, whose other fields have real data.
 	_, isMessage := reflect.PointerTo(owner).MethodByName("ProtoReflect")
 	return isMessage && (f.Name == "state" || f.Name == "sizeCache" || f.Name == "unknownFields")
+}
+
+func hasTag(f reflect.StructField) bool {
+	_, ok := f.Tag.Lookup("json")
+	return ok
 }
 
 // isLock reports whether t only coordinates goroutines. No check reads such a value, because it can change at any time.
@@ -129,13 +118,6 @@ func isLock(t reflect.Type) bool {
 		}
 	}
 	return true
-}
-
-func withoutPointer(t reflect.Type) reflect.Type {
-	if t.Kind() == reflect.Pointer {
-		return t.Elem()
-	}
-	return t
 }
 
 // refuseData returns the check for a field that JSON drops.
@@ -158,30 +140,52 @@ func hasData(v reflect.Value) bool {
 // checkSiblingsOfMarshaler returns the check for a struct that embeds a type such as time.Time. The struct inherits the method
 // that encodes only this field. Reflection cannot tell whether the struct has replaced that method, so the check tries it.
 func checkSiblingsOfMarshaler(t reflect.Type) check {
-	if t.Kind() != reflect.Struct {
-		return nil
-	}
-	var siblings []field
-	embedsMarshaler := false
-	for f := range t.Fields() {
-		if f.Anonymous && marshalsItself(reflect.PointerTo(withoutPointer(f.Type))) {
-			embedsMarshaler = true
-		} else if !isExempt(t, f) {
-			siblings = append(siblings, field{StructField: f, owner: t})
-		}
-	}
-	if !embedsMarshaler || siblings == nil {
+	fields := fieldsBesideMarshaler(t, nil, nil)
+	if len(fields) < 2 {
 		return nil
 	}
 	return func(v reflect.Value) error {
 		decoded, ok := roundTrip(v)
-		for _, f := range siblings {
-			if ok && hasData(v.FieldByIndex(f.Index)) && !hasData(decoded.FieldByIndex(f.Index)) {
+		for _, f := range fields {
+			if ok && f.hasDataIn(v) && !f.hasDataIn(decoded) {
 				return f.dropped("is left out, because an embedded field has a method that encodes it: give that field a name")
 			}
 		}
 		return nil
 	}
+}
+
+// fieldsBesideMarshaler returns the fields of t, if it embeds a type that encodes itself. That type may have inherited its method
+// too. `index` is the path to t, which leads through the structs in `outer`.
+func fieldsBesideMarshaler(t reflect.Type, index []int, outer []reflect.Type) (fields []field) {
+	if t.Kind() != reflect.Struct || slices.Contains(outer, t) {
+		return nil
+	}
+	embedsMarshaler := false
+	for f := range t.Fields() {
+		f.Index = slices.Concat(index, f.Index)
+		var inner []field
+		switch target := withoutPointer(f.Type); {
+		case f.Anonymous && (marshalsItself(target) || marshalsItself(reflect.PointerTo(target))):
+			embedsMarshaler = true
+			inner = fieldsBesideMarshaler(target, f.Index, append(slices.Clip(outer), t))
+		case isExempt(f), !f.Anonymous && isLeftOut(t, f):
+			continue
+		}
+		if inner == nil {
+			inner = []field{{StructField: f, owner: t}}
+		}
+		fields = append(fields, inner...)
+	}
+	if !embedsMarshaler {
+		return nil
+	}
+	return fields
+}
+
+func (f field) hasDataIn(outer reflect.Value) bool {
+	v, err := outer.FieldByIndexErr(f.Index)
+	return err == nil && hasData(v)
 }
 
 // roundTrip returns what JSON makes of v. A failure is left to the codec, which reports it when it decodes the value.

@@ -26,12 +26,29 @@ const ifUnchanged = `local v=redis.call('get',KEYS[1]) if v and ARGV[3] then v=r
 // delete, their names, and then the names and values to set. A transaction would set the time to live even on a key of another type.
 //
 // Without fields to set, HLEN checks the type. HDEL comes last: if it empties the hash while the slot moves, the node refuses further commands for the key.
-var WriteHash = newOwn(`local k,n=KEYS[1],ARGV[2]+2 local len=n==#ARGV and redis.pcall('hlen',k)`,
-	`type(len)=='table' and len or n<#ARGV and redis.pcall('hset',k,unpack(ARGV,n+1)) or redis.pcall('pexpire',k,ARGV[1])`,
-	` if n<#ARGV and ARGV[1]~='0' then redis.call('pexpire',k,ARGV[1]) end if n>2 then redis.call('hdel',k,unpack(ARGV,3,n)) end`)
+//
+// A script has no rollback, so it first makes sure that the user may run the later commands. Redis 6.2 has no acl_check_cmd. There
+// it tries them with arguments that change nothing, and only a refusal begins with "@". That server checks its memory only at the
+// first write command of a script, so HSET is tried too.
+var WriteHash = newOwn(`local k,n=KEYS[1],ARGV[2]+2 local sets=n<#ARGV local expires=sets and ARGV[1]~='0'`+
+	` local function refused(...) if old or redis.acl_check_cmd and not redis.acl_check_cmd(...) then local r=redis.pcall(...)`+
+	` return type(r)=='table' and (not old or r.err:sub(1,1)=='@') and r end end`+
+	` local len=not sets and redis.pcall('hlen',k)`,
+	`type(len)=='table' and len or old and sets and refused('hset',k,'','','') or expires and refused('pexpire',k,'')`+
+		` or n>2 and refused('hdel',k,'slotmesh:never-set') or sets and redis.pcall('hset',k,unpack(ARGV,n+1)) or redis.pcall('pexpire',k,ARGV[1])`,
+	` if expires then redis.call('pexpire',k,ARGV[1]) end if n>2 then redis.call('hdel',k,unpack(ARGV,3,n)) end`)
+
+// isOld finds Redis 6.2. Servers that only imitate Redis, such as Kvrocks, lack both functions.
+const isOld = `local old=redis.set_repl and not redis.acl_check_cmd `
+
+// Redis 6.2 does not apply min-replicas-to-write to scripts. If that is set, INFO has the number of good replicas. A script cannot
+// learn how many are needed, so it refuses only if there are none.
+const ifReplicated = ` if old then local i=redis.pcall('info','replication')` +
+	` if type(i)=='string' and i:find('role:master',1,true) and i:find('min_slaves_good_slaves:0',1,true) then` +
+	` return {err='NOREPLICAS Not enough good replicas to write.'} end end`
 
 func newOwn(before, firstWrite, after string) Own {
-	source := before + ` local r=` + firstWrite +
+	source := isOld + before + ifReplicated + ` local r=` + firstWrite +
 		` if type(r)=='table' and r.err then local e=r.err` +
 		` local acl=e:match('ACL failure in script: (.*)') or e:match('The user executing the script.*')` +
 		` r.err=acl and 'NOPERM '..acl or e:match('^@.-: %-(.-)%s*$') or e return r end` + after + ` return r`

@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -170,8 +172,97 @@ func TestHashThatCouldNotBeReadBackIsRefused(t *testing.T) {
 		refused(`two fields have the name "name"`)(batch.HSetAs(ctx, c.Client, []batch.Item[twice]{{}}))
 		refused("want a struct")(batch.HSetAs(ctx, c.Client, []batch.Item[int]{{}}))
 		refused("bad time to live -1ns of item 1")(batch.HSetAs(ctx, c.Client, []batch.Item[article]{{}, {TTL: -1}}))
-		refused(`encode item 1: field "at"`)(batch.HSetAs(ctx, c.Client, []batch.Item[stamps]{{}, {Value: stamps{At: time.Unix(1<<40, 0)}}}))
 		require.Zero(c.T, c.Client.DBSize(ctx).Val())
+
+		_, err := batch.HMGetAs[list](ctx, c.Client, []string{"k"})
+		refused("the field Tags could not be read back")(nil, err)
+		_, err = batch.HMGetAs[twice](ctx, c.Client, []string{"k"})
+		refused(`two fields have the name "name"`)(nil, err)
+	})
+}
+
+func TestHashThatCannotBeEncodedFailsOnlyItsKey(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx := c.Context()
+		done, err := batch.HSetAs(ctx, c.Client, []batch.Item[stamps]{{Key: "bad", Value: stamps{At: time.Unix(1<<40, 0)}}, {Key: "good", Value: stamps{Name: "n"}}})
+		require.ErrorContains(c.T, err, `1 of 2 keys failed; position 0: hset: encode item 0: field "at"`)
+		require.Error(c.T, done.Retry(ctx, c.Client))
+		harness.RequireOutcome(c.T, done.Err(0), routing.ErrArguments, slotmesh.NotExecuted)
+		require.Zero(c.T, c.Client.Exists(ctx, "bad").Val())
+		require.Equal(c.T, map[string]string{"name": "n"}, c.Client.HGetAll(ctx, "good").Val())
+	})
+}
+
+// words can be read from a hash, but not written.
+type words []string
+
+func (w *words) ScanRedis(text string) error {
+	*w = strings.Fields(text)
+	return nil
+}
+
+func TestErrorOfAHashNamesTheFieldAndQuotesNoValue(t *testing.T) {
+	type row struct {
+		stamps
+		Count int   `redis:"count"`
+		Tags  words `redis:"tags"`
+	}
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, keys := c.Context(), []string{"count", "at", "tags"}
+		for _, key := range keys {
+			require.NoError(c.T, c.Client.HSet(ctx, key, "name", "n", key, "s3cr3t word").Err())
+		}
+		values, err := batch.HMGetAs[row](ctx, c.Client, keys)
+		require.NotContains(c.T, err.Error(), "s3cr3t")
+		require.EqualError(c.T, values.Err(0), `decode value: the field "count" is not a valid int`)
+		require.ErrorIs(c.T, values.Err(0), strconv.ErrSyntax)
+		require.EqualError(c.T, values.Err(1), `decode value: the field "at" is not a valid time.Time`)
+		require.Equal(c.T, words{"s3cr3t", "word"}, values.Map()["tags"].Tags)
+	})
+}
+
+type login struct {
+	User string  `redis:"user"`
+	Cart *string `redis:"cart"`
+}
+
+func TestHashIsWrittenWholeOrNotAtAll(t *testing.T) {
+	harness.Config{}.OwnReal(t, func(c *harness.Cluster) {
+		ctx := c.Context()
+		for _, denied := range []string{"hset", "pexpire", "hdel"} {
+			require.NoError(c.T, c.Client.ACLSetUser(ctx, denied, "on", ">secret", "~*", "+@all", "-"+denied).Err())
+			client := c.Connect(func(o *slotmesh.Options) { o.Username, o.Password = denied, "secret" })
+			require.NoError(c.T, c.Client.HSet(ctx, denied, "user", "old", "cart", "tea").Err())
+			_, err := batch.HSetAs(ctx, client, []batch.Item[login]{{Key: denied, Value: login{User: "new"}, TTL: time.Hour}})
+			require.ErrorContains(c.T, err, "NOPERM", denied)
+			require.Equal(c.T, map[string]string{"user": "old", "cart": "tea"}, c.Client.HGetAll(ctx, denied).Val(), denied)
+			require.EqualValues(c.T, -1, c.Client.TTL(ctx, denied).Val(), denied)
+
+			if item, needsLess := map[string]batch.Item[login]{
+				"pexpire": {Key: denied},
+				"hdel":    {Key: denied, Value: login{Cart: new("cake")}, TTL: time.Hour},
+			}[denied]; needsLess {
+				_, err = batch.HSetAs(ctx, client, []batch.Item[login]{item})
+				require.NoError(c.T, err, denied)
+			}
+		}
+	})
+}
+
+func TestOwnScriptsWriteNothingWithoutTheRequiredReplica(t *testing.T) {
+	harness.Config{}.OwnReal(t, func(c *harness.Cluster) {
+		ctx, once := c.Context(), c.Connect(func(o *slotmesh.Options) { o.Retry.MaxRetries = -1 })
+		require.NoError(c.T, c.Client.Set(ctx, "text", "old", 0).Err())
+		require.NoError(c.T, c.Client.ConfigSet(ctx, "min-replicas-to-write", "1").Err())
+		done, err := batch.HSetAs(ctx, once, []batch.Item[login]{{Key: "hash", TTL: time.Hour}})
+		require.ErrorContains(c.T, err, "NOREPLICAS")
+		require.Equal(c.T, slotmesh.NotExecuted, done.Outcome(0))
+		for _, instruction := range []error{nil, slotmesh.DeleteKey} {
+			_, err = slotmesh.Update(ctx, once, batch.StringCodec{}, "text", 0, func(string, bool) (string, error) { return "new", instruction })
+			require.ErrorContains(c.T, err, "NOREPLICAS")
+		}
+		require.Zero(c.T, c.Client.Exists(ctx, "hash").Val())
+		require.Equal(c.T, "old", c.Client.Get(ctx, "text").Val())
 	})
 }
 

@@ -144,7 +144,7 @@ func TestTypedCallsRejectBadArgumentsBeforeSending(t *testing.T) {
 			"mget: nil codec":                 errOf(batch.MGetAs[int](ctx, x, nil, keys)),
 			"mset: nil codec":                 errOf(batch.MSetAs(ctx, x, nil, []batch.Item[int]{{}})),
 			"mget: no keys":                   errOf(batch.MGetAs(ctx, x, numbers, nil)),
-			"encode item 1":                   errOf(batch.MSetAs(ctx, x, numbers, []batch.Item[float64]{{Key: "a"}, {Key: "b", Value: math.NaN()}})),
+			"encode item 1":                   errOf(batch.MSetAs(ctx, x, numbers, []batch.Item[float64]{{Key: "a"}, {Key: "{a}b", Value: math.NaN()}})),
 			"bad time to live 60ns of item 0": errOf(batch.MSetAs(ctx, x, numbers, []batch.Item[float64]{{Key: "a", TTL: 60}})),
 			"bad jitter 10":                   errOf(batch.MSetEx(ctx, x, []batch.Pair{{}}, time.Hour, batch.WithJitter(10))),
 			"want a struct":                   errOf(batch.HMGetAs[*article](ctx, x, keys)),

@@ -104,3 +104,20 @@ func TestUpdateWritesNoValueThatJSONWouldChange(t *testing.T) {
 		require.Zero(c.T, c.Client.Exists(c.Context(), "k").Val())
 	})
 }
+
+func TestRowsThatCannotBeCachedDoNotWaitForMaxUncachedLoads(t *testing.T) {
+	for _, loadTimeout := range []time.Duration{0, time.Minute} {
+		harness.Embedded(t, func(c *harness.Cluster) {
+			var cents atomic.Int64
+			cents.Store(350)
+			l := priceLoader(c.T, c.Client, &cents, new(strings.Builder), loadTimeout, 0)
+			for n := range 100 {
+				c.Callers.Go(func() {
+					_, _, err := l.GetOne(c.Context(), 1+n%5)
+					assert.NoError(c.T, err)
+				})
+			}
+			require.Less(c.T, timeOf(c.Callers.Wait), 3*time.Second, "one query with the lock, and then all others at once")
+		})
+	}
+}
