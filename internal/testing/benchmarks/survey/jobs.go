@@ -61,6 +61,7 @@ var jobs = []job{
 	{name: "TxPipeline", run: txPipeline, small: input{callers: 32, count: 3}, large: input{count: 5000}, unit: "INCR"},
 	{name: "Watch", run: watch, small: input{callers: 16, bytes: 64}, large: input{callers: 16, bytes: 20 * kilobyte}},
 	{name: "Update", run: update, small: smallValues, large: largeValues},
+	{name: "Update, JSON", run: updateJSON, small: smallValues, large: largeValues},
 
 	{name: "Cache hit, Get", run: cacheHit, small: input{callers: 8, bytes: 64}, large: input{callers: 8, bytes: 20 * kilobyte}},
 	{name: "Cache hit, HGetAll", run: cacheHitOfHash, small: input{callers: 8, count: 10}, large: input{callers: 8, count: 1000}, unit: "fields"},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"slices"
 	"strconv"
 
@@ -81,14 +82,35 @@ func watch(c *contest) {
 		}))...)
 }
 
-// update lets the peers read the value, and then write with a script that compares it.
 func update(c *contest) {
-	change, client := c.storeVersions(), c.slotmesh()
+	change := c.storeVersions()
+	raceUpdates(c, batch.StringCodec{}, change, change)
+}
+
+// updateJSON changes one field of a product. The peers would drop the members that they do not know.
+func updateJSON(c *contest) {
+	changeText := c.storeVersions()
+	c.forEachKey(func(p redis.Pipeliner, k int) { p.Set(c.ctx, c.keys[k], c.productJSON(k), 0) })
+	change := func(k int, p product) (_ product, isRight bool) {
+		p.Text, isRight = changeText(k, p.Text)
+		return p, isRight
+	}
+	raceUpdates(c, batch.JSONCodec[product]{}, change, func(k int, old string) (string, bool) {
+		var p product
+		err := json.Unmarshal([]byte(old), &p)
+		p, isRight := change(k, p)
+		return rueidis.JSON(p), isRight && err == nil
+	})
+}
+
+// raceUpdates lets the peers read the value, pass it to changeStored, and then write with a script that compares it.
+func raceUpdates[V any](c *contest, codec batch.Codec[V], change func(k int, old V) (V, bool), changeStored func(k int, old string) (string, bool)) {
+	client := c.slotmesh()
 	digest := c.loadScript(`if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end redis.call('set', KEYS[1], ARGV[2], 'keepttl') return 1`)
 	c.raceCalls(slices.Concat(
 		[]call{{ourName, func(i int) (int, error) {
 			k, isRight := i%c.callers, false
-			_, err := slotmesh.Update(c.ctx, client, batch.StringCodec{}, c.keys[k], 0, func(old string, _ bool) (next string, _ error) {
+			_, err := slotmesh.Update(c.ctx, client, codec, c.keys[k], 0, func(old V, _ bool) (next V, _ error) {
 				next, isRight = change(k, old)
 				return next, nil
 			})
@@ -97,14 +119,14 @@ func update(c *contest) {
 		c.withGoRedis(func(r redis.UniversalClient, i int) (int, error) {
 			k := i % c.callers
 			old := must1(r.Get(c.ctx, c.keys[k]).Result())
-			next, isRight := change(k, old)
+			next, isRight := changeStored(k, old)
 			written, err := r.EvalSha(c.ctx, digest, c.keys[k:k+1], old, next).Bool()
 			return one(isRight && written, err)
 		}),
 		c.withRueidis(func(r rueidis.Client, i int) (int, error) {
 			k := i % c.callers
 			old := must1(r.Do(c.ctx, r.B().Get().Key(c.keys[k]).Build()).ToString())
-			next, isRight := change(k, old)
+			next, isRight := changeStored(k, old)
 			written, err := r.Do(c.ctx, r.B().Evalsha().Sha1(digest).Numkeys(1).Key(c.keys[k]).Arg(old, next).Build()).AsBool()
 			return one(isRight && written, err)
 		}))...)
