@@ -180,7 +180,8 @@ func New(opts Options) (*Admin, error) {
 // Format prints the options for every verb, without the password.
 func (a *Admin) Format(f fmt.State, _ rune) { _, _ = fmt.Fprintf(f, "admin.Admin{%v}", a.opts) }
 
-// Close closes the connections. To stop a running plan, cancel its context. A move then takes up to a second to finish its open slots.
+// Close closes the connections. To stop a running plan, cancel its context. A move then takes up to a second to finish its open slots,
+// and lets a running MIGRATE end.
 func (a *Admin) Close() error {
 	a.surveyor.Pool.Close()
 	return nil

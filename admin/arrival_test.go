@@ -120,10 +120,11 @@ func TestLastLineCountsTheKeysThatAreThereAtTheEnd(t *testing.T) {
 		plan, err := b.Admin.Reshard(b.Context(), b.Masters[1], firstSlots(200), keyByKey)
 		require.NoError(b, err)
 		var checked string
+		flush := sync.OnceFunc(func() { b.Do(b.Masters[1], "FLUSHALL") })
 		require.NoError(b, testbed.Finish(b.Context(), plan, func(p admin.Progress) {
 			checked = p.Checked
-			if p.Done == 128 && p.Waiting == "" {
-				b.Do(b.Masters[1], "FLUSHALL")
+			if p.Done == 128 {
+				flush()
 			}
 		}))
 		require.Regexp(b, "keys: 72,.*the sources had 200", checked)
@@ -163,7 +164,12 @@ func TestSlowSecondReplicaDelaysNoGroup(t *testing.T) {
 		require.NoError(b, err)
 		var checked string
 		reached := map[int64]time.Time{} // in virtual time
-		require.NoError(b, testbed.Finish(b.Context(), plan, func(p admin.Progress) { reached[p.Done], checked = time.Now(), p.Checked }))
+		require.NoError(b, testbed.Finish(b.Context(), plan, func(p admin.Progress) {
+			if reached[p.Done].IsZero() {
+				reached[p.Done] = time.Now()
+			}
+			checked = p.Checked
+		}))
 		require.WithinDuration(b, reached[128], reached[256], 299*time.Millisecond)
 		require.Contains(b, checked, "replicas compared: 2")
 	})

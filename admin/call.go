@@ -27,7 +27,7 @@ type CallOptions struct {
 // A CallResult is the outcome of a command at one node.
 type CallResult struct {
 	ID    string `json:"id"`
-	Addr  string `json:"addr"`
+	Addr  string `json:"addr"`            // empty if the cluster knows no address of the node
 	Reply any    `json:"reply"`           // a string, an int64, a []any or nil
 	Error string `json:"error,omitempty"` // the error reply, or why the node did not answer
 }
@@ -64,7 +64,7 @@ func (a *Admin) Call(ctx context.Context, command []string, opts CallOptions) ([
 	}
 	results := make([]CallResult, len(nodes))
 	_ = retry.Each(nodes, func(i int, n *survey.Node) error {
-		results[i] = CallResult{ID: n.ID, Addr: n.Addr}
+		results[i] = CallResult{ID: n.ID, Addr: n.KnownAddr()}
 		if kills && link.Refused(n.Err, "BUSY ") {
 			n = &survey.Node{Peer: a.surveyor.Pool.Peer(n.Dialed(), "")}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -51,5 +52,28 @@ func TestRestoreDoesNotDenyAWriteThatHasRun(t *testing.T) {
 		err := b.Try(b.Admin.Restore(b.Context(), golden, admin.CopyOptions{}))
 		require.ErrorContains(b, err, "not executed")
 		require.ErrorContains(b, err, "an earlier attempt may have run")
+	})
+}
+
+func TestCancelledMoveLetsARunningMigrateEnd(t *testing.T) {
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		keys, source := testbed.KeysIn(1, 100), b.Masters[0]
+		check := b.Fill(keys)
+		b.Open(0, source, b.Masters[1])
+		ctx, cancel := context.WithCancel(b.Context())
+		defer cancel()
+		a := b.Before(2, "MIGRATE", func() {
+			assert.NoError(b, b.Server(source).Pause(source))
+			time.AfterFunc(1500*time.Millisecond, func() { assert.NoError(b, b.Server(source).Resume(source)) })
+			cancel()
+		})
+		plan, err := a.Reshard(ctx, b.Masters[1], firstSlots(1), keyByKey)
+		require.NoError(b, err)
+		err = plan.Run(ctx, func(p admin.Progress) { assert.Empty(b, p.Key) })
+		require.ErrorIs(b, err, context.Canceled)
+		require.NotContains(b, err.Error(), admin.ErrMayBeBack.Error())
+		require.NotZero(b, b.Info(source).Keys(), "no further batch begins")
+		b.Apply(b.Admin.Fix(b.Context(), admin.FixOptions{}))
+		check()
 	})
 }

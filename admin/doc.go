@@ -5,7 +5,7 @@
 //   - Move slots: [Admin.Rebalance] and [Admin.Reshard].
 //   - Change its nodes: [Admin.AddNode], [Admin.RemoveNode] and [Admin.Failover].
 //   - Copy its data: [Admin.Backup], [Admin.Restore] and [Admin.Import].
-//   - Watch it: [Admin.Metrics], [Admin.Skew], [Handler], and the module admin/exporter for Prometheus.
+//   - Watch it: [Admin.Info], [Admin.Metrics], [Admin.Skew], [Handler], and the module admin/exporter for Prometheus.
 //   - Scale it: [Policy.Decide] advises a number of shards, and [Admin.Scale] plans the way there.
 //
 // A method that changes something returns a [Plan]. Nothing happens until the plan runs:
@@ -40,7 +40,8 @@
 //   - "maxmemory": the replica to promote exceeds its maxmemory.
 //   - "min-replicas": a master would have too few replicas to accept writes.
 //   - "no-password": a node needs no login, while others do.
-//   - "incomplete": a backup lacks keys, or seems to.
+//   - "incomplete": a backup lacks keys, or seems to, or the source of an import has an unfinished restore.
+//   - "empty-shard": a shard has far fewer keys than its slots suggest. Backup sees that only while it runs.
 //   - "moving-slots": a failover could delete the keys of slots that are moving.
 //   - "libraries": a function library would be replaced with other code, or not be copied.
 //   - "idmp": restored streams would forget the IDs of XADD IDMP.
@@ -64,6 +65,6 @@
 //   - Format 3 is an incomplete backup, with either kind of file. Its field "lacks" has the slots whose keys are missing.
 //   - manifest.json has the fields "format", "backup" and "sha256", which is the checksum of "backup" without white space.
 //     The field "backup" has the IDs of all nodes, and for each file the slots, size, SHA-256, number of keys, node IDs,
-//     epoch and replication offset.
+//     epoch and replication offset, and what tells a later restore about its master.
 //   - manifest.json.part exists instead of the manifest until the backup has ended.
 package admin

@@ -12,7 +12,7 @@ import (
 
 // reconnecting has the codes whose remedy destroys nothing by itself, but can let a listed node reach a master. The other
 // remedies that need the list are about a listed node, so they always point to it.
-var reconnecting = []string{"users", "new-address", "mixed-versions", "link", "suspected", "disagreement", "chained-replica"}
+var reconnecting = []string{"users", "new-address", "wrong-address", "duplicate-id", "mixed-versions", "link", "suspected", "disagreement", "chained-replica"}
 
 // listCopies returns Health.Copies, and lets the remedies point to it. Without a remedy that can destroy a copy, it returns "".
 // It must follow all checks.

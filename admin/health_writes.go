@@ -34,13 +34,29 @@ func (e *examination) checkWrites(ctx context.Context, paused []*survey.Node) {
 		switch {
 		case serves && n.CheckDisk(ctx) != nil:
 			e.refusesWrites("persistence", n, "it could not write its data to disk")
+			e.setRemedy(e.adviseDisk(ctx, n))
 		case n.Info.SaveFailed():
 			e.warn("persistence", n, "could not write its data to disk")
+			e.setRemedy(e.adviseDisk(ctx, n))
 		}
 	}
 	if len(unknown) > 0 {
 		e.unchecked = append(e.unchecked, fmt.Sprintf("whether the replicas of %s are enough for min-replicas-to-write, because that needs +acl|list +config|get", some(unknown)))
 	}
+}
+
+// adviseDisk says what to do about a node that could not save.
+func (e *examination) adviseDisk(ctx context.Context, n *survey.Node) string {
+	leave := advice.LeaveReplica
+	if replicas := e.cluster.SyncedReplicas(n); len(replicas) > 0 {
+		leave = advice.LeaveMaster(replicas[0])
+	} else if n.IsMaster() {
+		leave = advice.LeaveMaster(nil)
+	}
+	if e.isAdministrator(n) && n.LacksDirectory(ctx) {
+		return advice.DirectoryGone + leave
+	}
+	return advice.CheckDisk + leave
 }
 
 func (e *examination) refusesWrites(code string, n *survey.Node, reason string) {

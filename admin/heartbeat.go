@@ -33,7 +33,7 @@ func withHeartbeat(ctx context.Context, progress func(Progress), work func(conte
 		select {
 		case turn <- struct{}{}:
 			defer func() { <-turn }()
-			progress(Progress{Phase: last.Phase, Done: last.Done, Total: last.Total, Unit: last.Unit, Waiting: describeWait(reason.Swap(nil))})
+			progress(Progress{Phase: last.Phase, Done: last.Done, Total: last.Total, Unit: last.Unit, Fraction: last.Fraction, Keys: last.Keys, Waiting: describeWait(reason.Swap(nil))})
 		default: // progress is handling an event
 		}
 	}

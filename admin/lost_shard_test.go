@@ -12,6 +12,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -129,7 +130,7 @@ func TestPruneKeepsTheLastBackupBeforeAnUnnoticedLoss(t *testing.T) {
 	t.Parallel()
 	shape{Masters: 2}.Embedded(t, func(b *bed) {
 		parent := b.TempDir()
-		b.Fill(testbed.Keys(100))
+		b.Fill(testbed.Keys(20)) // too few for Backup to notice
 		for _, name := range []string{"1", "2", "3", "4"} {
 			if name == "3" {
 				restarter(b, b.Masters[1])()
@@ -139,5 +140,49 @@ func TestPruneKeepsTheLastBackupBeforeAnUnnoticedLoss(t *testing.T) {
 			b.Apply(b.Admin.Backup(b.Context(), filepath.Join(parent, name), admin.BackupOptions{}))
 		}
 		require.Equal(b, []string{"2", "4"}, pruneToOne(b, parent))
+	})
+}
+
+func TestBackupTellsAnEmptiedShardFromOneThatHasAlwaysBeenEmpty(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2)) // Redis 6.2 counts no subcommands
+	t.Parallel()
+	b := shape{Masters: 2}.Real(t)
+	backUp := func(accepted ...string) (dir string, err error) {
+		dir = t.TempDir()
+		plan, err := b.Admin.Backup(t.Context(), dir, admin.BackupOptions{})
+		require.NoError(t, err)
+		plan.Accept(accepted...)
+		return dir, plan.Run(t.Context(), nil)
+	}
+	b.Fill(testbed.KeysIn(300, 1))
+	_, err := backUp()
+	require.NoError(t, err, "the hash tags avoid the second shard")
+
+	b.Fill(testbed.Keys(1000))
+	require.NoError(t, b.RestartEmpty(b.Masters[1]))
+	b.AwaitHealth(func(h *admin.Health) bool { return !testbed.Finds(h, "cluster-down", "master-unreachable") })
+	b.Fill(testbed.Keys(50))
+	dir, err := backUp()
+	require.ErrorIs(t, err, admin.ErrDataAtRisk)
+	require.ErrorContains(t, err, "(8192-16383), because their master")
+	_, err = admin.Verify(t.Context(), dir)
+	require.ErrorIs(t, err, admin.ErrInvalidBackup)
+	_, err = backUp("empty-shard")
+	require.NoError(t, err)
+}
+
+func TestRestoreOfSlotsRefusesThoseOfAShardThatHasAdoptedTheLostOnes(t *testing.T) {
+	shape{Masters: 3, NodeTimeout: time.Second}.Run(t, func(b *bed) {
+		ctx, lost, deleted := b.Context(), testbed.KeysIn(3, 1), testbed.Key(5500, 0)
+		b.Fill(append([]string{deleted, testbed.Key(8000, 0)}, lost...))
+		backup := []string{backupOf(b, func() { b.Do(b.Masters[1], "DEL", deleted) })}
+		b.Kill(b.Masters[0])
+		b.AwaitHealth(func(h *admin.Health) bool { return testbed.Finds(h, "master-down") })
+		b.Apply(b.Admin.Fix(ctx, admin.FixOptions{GiveUp: firstSlots(5461)}))
+
+		err := b.Try(b.Admin.RestoreWith(ctx, backup, admin.RestoreOptions{Slots: firstSlots(5600)}))
+		require.ErrorContains(b, err, "(5461-5599) have kept their data")
+		b.Apply(b.Admin.RestoreWith(ctx, backup, admin.RestoreOptions{Slots: firstSlots(5461)}))
+		b.RequireKeys(lost)
 	})
 }

@@ -55,6 +55,14 @@ type Progress struct {
 	Total int64  `json:"total"`
 	Unit  string `json:"unit,omitempty"`
 
+	// Fraction estimates how much of the phase is done, from 0 to 1. It also grows while Done stands still, or Total is
+	// unknown. It is 0 in a phase that does not measure its work.
+	Fraction float64 `json:"fraction,omitempty"`
+
+	// Keys is the number of keys that a move has sent with MIGRATE. Done counts their slots only after a group of them has
+	// been checked.
+	Keys int64 `json:"keys,omitempty"`
+
 	Note  string        `json:"note,omitempty"`     // something that the operator should read
 	Key   string        `json:"key,omitempty"`      // the key that Note is about
 	Stall time.Duration `json:"stall_ns,omitempty"` // how long the master was blocked while it moved Key, if that key is large
@@ -147,8 +155,8 @@ func (p *Plan) runActions(ctx context.Context, progress func(Progress)) error {
 		if err := act.run(ctx, r); err != nil {
 			return fmt.Errorf("%s: %w", act.phase, err)
 		}
-		if rest := act.total - r.state.Done; rest > 0 {
-			r.advance(rest)
+		if rest := max(0, act.total-r.state.Done); rest > 0 || (r.state.Fraction > 0 && r.state.Fraction < 1) {
+			r.report(Progress{Done: rest, Fraction: 1})
 		}
 	}
 	return nil
@@ -220,15 +228,18 @@ func (r *reporter) advance(n int64) { r.report(Progress{Done: n}) }
 
 func (r *reporter) note(text string) { r.report(Progress{Note: text}) }
 
-// report fills in the remaining fields of event and sends it. The caller sets event.Done to the work done since the
-// previous event, and report replaces this with the running total.
+// report fills in the remaining fields of event and sends it. The caller sets event.Done and event.Keys to the work done
+// since the previous event, and report replaces them with the running totals. Without a Fraction, Done decides it.
 func (r *reporter) report(event Progress) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.state.Done += event.Done
 	if r.state.Total > 0 {
 		r.state.Total = max(r.state.Total, r.state.Done)
+		event.Fraction = cmp.Or(event.Fraction, float64(r.state.Done)/float64(r.state.Total))
 	}
+	r.state.Keys, r.state.Fraction = r.state.Keys+event.Keys, min(1, max(r.state.Fraction, event.Fraction))
+	event.Keys, event.Fraction = r.state.Keys, r.state.Fraction
 	event.Phase, event.Unit, event.Done, event.Total = r.state.Phase, r.state.Unit, r.state.Done, r.state.Total
 	r.send(event)
 }

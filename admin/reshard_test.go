@@ -27,7 +27,7 @@ func TestPlanChangesNothingUntilItRuns(t *testing.T) {
 		const checked = "checked the keys and dropped commands at the new masters (slots: 3, keys: 12, replicas compared: 0)"
 		var last admin.Progress
 		require.NoError(b, plan.Run(b.Context(), func(p admin.Progress) { last = p }))
-		require.Equal(b, admin.Progress{Phase: "move slots", Done: 3, Total: 3, Unit: "slots", Checked: checked}, last)
+		require.Equal(b, admin.Progress{Phase: "move slots", Done: 3, Total: 3, Unit: "slots", Fraction: 1, Keys: 12, Checked: checked}, last)
 		require.EqualValues(b, 42, b.Do(b.Masters[1], "FCALL", "answer", 1, testbed.Key(0, 0)))
 		plan, err = b.Admin.Reshard(b.Context(), b.Masters[1], firstSlots(3), admin.MoveOptions{})
 		require.NoError(b, err)

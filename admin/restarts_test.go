@@ -10,6 +10,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
 // restarter returns a function that restarts an embedded node once. The node loses its keys.
@@ -147,4 +148,20 @@ func TestPlannedFailoverAndARemovedKeyStopNoMove(t *testing.T) {
 		assert.Eventually(b, func() bool { return b.Info(b.Masters[1]).Synced() }, time.Minute, 10*time.Millisecond)
 	})
 	require.Contains(b, checkedBy(b)(a.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey)), "(slots: 1, keys: 4,")
+}
+
+// A replica of Valkey that restarts from an older file replays the commands that opened the slots.
+func TestMoveStaysFinishedAfterAReplicaReplaysIt(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Valkey(8, 0))
+	t.Parallel()
+	b := shape{Masters: 2, Replicas: 1}.Real(t)
+	replica, check := b.Replicas[0], b.Fill(testbed.KeysIn(3, 1))
+	b.AwaitReplicas()
+	b.Do(replica, "SAVE")
+	b.Apply(b.Admin.Reshard(t.Context(), b.Masters[1], firstSlots(6), keyByKey))
+	restarter(b, replica)()
+	b.AwaitReplicas()
+	b.Apply(b.Admin.Failover(t.Context(), replica))
+	b.RequireSettled()
+	check()
 }

@@ -91,7 +91,7 @@ func (p Policy) advise(m *Metrics) Decision {
 	for _, n := range m.Nodes {
 		shards += min(1, len(n.Slots))
 		if n.Error != "" {
-			silent = n.Addr
+			silent = n.name()
 		}
 	}
 	change, reason := adviseByLoad(p.criteria(m.Total), float64(shards))

@@ -67,7 +67,7 @@ func printResult(w io.Writer, r admin.CallResult) (err error) {
 		if !utf8.ValidString(line) || strings.ContainsFunc(line, unicode.IsControl) { // a terminal would obey them
 			line = strconv.Quote(line)
 		}
-		_, err = fmt.Fprintf(w, "%s: %s\n", r.Addr, line)
+		_, err = fmt.Fprintf(w, "%s: %s\n", nodeName(r.Addr, r.ID), line)
 	}
 	return err
 }

@@ -16,7 +16,7 @@ func (s *session) moveFlags(o *admin.MoveOptions) {
 	s.flags.Var((*byteCount)(&o.MaxKeyBytes), "max-key-bytes", "`size` of the largest key that may move (default by cluster-node-timeout)")
 	s.flags.BoolVar(&o.KeyByKey, "key-by-key", false, "move keys with MIGRATE, as by default, but do not look for slots that need -atomic")
 	s.flags.BoolVar(&o.Atomic, "atomic", false, "use the servers' atomic migration, which is faster but can lose writes")
-	s.flags.BoolVar(&o.AllowEviction, "allow-eviction", false, "fill masters beyond 90 % of their maxmemory")
+	s.flags.BoolVar(&o.AllowEviction, "allow-eviction", false, "fill masters until they evict keys; a cache that evicts anyway does not need it")
 	s.flags.BoolVar(&o.SetAsideConflicts, "set-aside-conflicts", false, "keep the hidden one of two different values under a new key")
 }
 

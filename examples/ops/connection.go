@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"maps"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/internal/opsconn"
+	"github.com/slotmesh/slotmesh/internal/shared/shell"
 )
 
 // A connection holds the flags that say how to reach the cluster.
@@ -108,6 +111,33 @@ func (c *connection) options(ctx context.Context) (admin.Options, error) {
 		return c.placeOf(ctx, c.hosts, addr), c.placeOf(ctx, c.zones, addr)
 	}
 	return o, err
+}
+
+// withLogin adds the user and the settings for TLS to a line of admin.Finding.Commands. It never adds the password. Both ops
+// and redis-cli know these flags.
+func (c *connection) withLogin(line string) string {
+	var words []string
+	for _, f := range [][2]string{
+		{"user", cmp.Or(c.Username, c.URLUser, os.Getenv("OPS_USER"))},
+		{"cacert", c.TLS.CA}, {"cert", c.TLS.Cert}, {"key", c.TLS.Key}, {"sni", c.TLS.ServerName},
+	} {
+		if f[1] != "" {
+			words = append(words, "--"+f[0], shell.Word(f[1]))
+		}
+	}
+	if c.TLS.Wanted() {
+		words = append(words, "--tls")
+	}
+	if c.TLS.Insecure {
+		words = append(words, "--insecure")
+	}
+	for _, addr := range slices.Sorted(maps.Keys(c.translations)) {
+		if strings.HasPrefix(line, "ops ") {
+			words = append(words, "-translate", shell.Word(addr+"="+c.translations[addr]))
+		}
+	}
+	program, flags, _ := strings.Cut(line, " -")
+	return strings.Join(slices.Concat([]string{program}, words, []string{"-" + flags}), " ")
 }
 
 func (c *connection) placeOf(ctx context.Context, places map[string]string, addr string) string {

@@ -61,7 +61,7 @@ func prune(s *session) work {
 
 func (s *session) copyFlags(o *admin.CopyOptions) {
 	s.flags.Var((*byteCount)(&o.BytesPerSecond), "rate", "limit in `bytes` per second, such as 10mb")
-	s.flags.BoolVar(&o.AllowEviction, "allow-eviction", false, "fill masters beyond 90 % of their maxmemory, and go on if either side evicts keys")
+	s.flags.BoolVar(&o.AllowEviction, "allow-eviction", false, "fill masters up to their maxmemory, and go on if either side evicts keys")
 	s.flags.BoolVar(&o.SkipUnsupported, "skip-unsupported", false, "leave out the keys that the cluster cannot hold")
 }
 

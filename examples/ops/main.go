@@ -38,14 +38,6 @@ const (
 	exitBusy     = 5
 )
 
-const usageFooter = `
-Plans run only with -yes. "ops COMMAND -h" lists the flags, and "ops version" shows the version.
-Name a node with -addrs HOST:PORT, with -h HOST -p PORT, with -u URL, or as the first argument.
-The password comes from OPS_PASSWORD, REDISCLI_AUTH or -a.
-OPS_ADDRS, OPS_USER, OPS_CA, OPS_CERT and OPS_KEY are the defaults of their flags.
-Exit codes: 0 done, 1 failed, 2 wrong usage, 3 warnings or differences, 4 critical findings, 5 another operation is running.
-`
-
 // An exitCode is an error that only sets the exit status. The program prints no message for it.
 type exitCode int
 
@@ -65,6 +57,7 @@ type work func(ctx context.Context, args []string) error
 
 var commands = []command{
 	{"health", "", "check all nodes", health},
+	{"info", "", "list the masters with their keys, slots and replicas", info},
 	{"metrics", "", "show the figures of all nodes", metrics},
 	{"skew", "", "show uneven load, and its causes", skew},
 	{"serve", "", "serve the live page", serve},
@@ -87,10 +80,12 @@ var commands = []command{
 // synonyms are the names that redis-cli --cluster has for commands.
 var synonyms = []command{
 	{"check", "", "check all nodes", health},
-	{"info", "", "check all nodes", health},
 	{"add-node", "ADDR", "add an empty node", add},
 	{"del-node", "NODE", "move the slots of a node away, and remove it", remove},
 }
+
+// meanings has the command for each of the synonyms.
+var meanings = map[string]string{"check": "health", "add-node": "add", "del-node": "remove"}
 
 // standsAlone reports whether the command needs no existing cluster.
 func (c command) standsAlone() bool {
@@ -102,7 +97,7 @@ func (c command) connects() bool { return c.name != "verify" && c.name != "prune
 
 // locates reports whether the command considers the hosts and zones of nodes.
 func (c command) locates() bool {
-	return slices.Contains([]string{"create", "add", "add-node", "scale", "health", "check", "info", "serve"}, c.name)
+	return slices.Contains([]string{"create", "add", "add-node", "scale", "health", "check", "serve"}, c.name)
 }
 
 // takesPaths reports whether the arguments of the command are files or directories.
@@ -135,14 +130,6 @@ func main() {
 	os.Exit(code)
 }
 
-func printHelp(w io.Writer) {
-	fmt.Fprint(w, "usage: ops COMMAND [flags] [arguments]\n\n")
-	for _, c := range commands {
-		fmt.Fprintf(w, "  %-28s%s\n", c.name+" "+c.args, c.summary)
-	}
-	fmt.Fprint(w, usageFooter)
-}
-
 func version() string {
 	var module debug.Module
 	if info, ok := debug.ReadBuildInfo(); ok {
@@ -172,6 +159,10 @@ func (s *session) dispatch(ctx context.Context, words []string) error {
 	name := ""
 	if words = commandFirst(words); len(words) > 0 {
 		name = words[0]
+	}
+	if slices.Equal(words, []string{"help", "connect"}) {
+		printConnectHelp(s.stdout)
+		return nil
 	}
 	if name == "help" && len(words) == 2 {
 		name, words = words[1], []string{words[1], "-help"}

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -65,7 +66,9 @@ func TestCommandsAndExitCodes(t *testing.T) {
 	require.Contains(t, ops(exitOK, "scale", t.TempDir(), "-watch", "0", "-connections", "0:0.5", "-min", "1"), "would not lower")
 	require.Contains(t, ops(exitOK, "scale", t.TempDir(), "-watch", "0", "-ops", "0:0.001"), "add 1 shards")
 	require.Contains(t, ops(exitWarning, "health"), "has no replica")
+	require.Regexp(t, `(?s)\n`+to+` +\w{8} +0 +547\d +0\n.*1 keys in 3 masters`, ops(exitOK, "info"))
 	require.NoError(t, c.Kill(to))
+	require.Contains(t, ops(exitWarning, "info"), "no answer")
 	require.Regexp(t, `"copies":"first keep .*run ops import`, ops(exitCritical, "health", "-json"))
 }
 
@@ -237,4 +240,22 @@ func TestEndlessScriptOfTheOnlySeedCanBeKilled(t *testing.T) {
 	}, time.Minute, 50*time.Millisecond)
 	require.Contains(t, opsAt(t, busy)(exitOK, "call", "-yes", "script", "kill"), busy+": OK")
 	require.ErrorContains(t, <-ended, "killed")
+}
+
+func TestPrintedCommandRunsAsItIs(t *testing.T) {
+	t.Parallel()
+	c := clustertest.Start(t, clustertest.Config{Masters: 2, Elect: true, TLS: clustertest.ValidCertificate})
+	ca := filepath.Join(t.TempDir(), "ca.pem")
+	require.NoError(t, os.WriteFile(ca, c.CertificatePEM(), 0o600))
+	owner, err := c.Do(t.Context(), c.Addrs()[0], "CLUSTER", "MYID")
+	require.NoError(t, err)
+	_, err = c.Do(t.Context(), c.Addrs()[1], "CLUSTER", "SETSLOT", 0, "IMPORTING", owner)
+	require.NoError(t, err)
+
+	_, out := typed(t, "health -ca "+ca+" "+c.Addrs()[0])
+	line := regexp.MustCompile(`(?m)^ +ops (fix .*)$`).FindStringSubmatch(out)
+	require.NotNil(t, line, out)
+	code, out := typed(t, line[1]+" -yes")
+	require.Equal(t, exitOK, code, out)
+	require.Contains(t, out, "slot 0")
 }

@@ -150,9 +150,7 @@ const (
 // refuseFlag prints the help, or what is wrong with a flag.
 func (s *session) refuseFlag(c command, name string, known bool, err error) error {
 	if errors.Is(err, flag.ErrHelp) {
-		fmt.Fprintf(s.stdout, "usage: %s\n\n%s\n\n", s.flags.Name(), c.summary)
-		s.flags.SetOutput(s.stdout)
-		s.flags.PrintDefaults()
+		printCommandHelp(s.stdout, c, s.flags)
 		return exitCode(exitOK)
 	}
 	var names []string
@@ -163,7 +161,7 @@ func (s *session) refuseFlag(c command, name string, known bool, err error) erro
 	} else if similar := closest(strings.TrimPrefix(name, "cluster-"), names); !known && similar != "" {
 		text += "; did you mean -" + similar + "?"
 	}
-	return s.usage(fmt.Sprintf("%s\n\"ops %s -help\" lists the flags.", text, c.name))
+	return s.usage(fmt.Sprintf("%s\n\"ops %s -help\" lists the flags, and \"ops help connect\" those for connecting.", text, c.name))
 }
 
 func (s *session) usage(text string) error {

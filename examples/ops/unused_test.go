@@ -20,7 +20,7 @@ import (
 
 // workingLines has a command line that works for each command. None of them changes the cluster.
 var workingLines = map[string]string{
-	"health": "", "metrics": "", "skew": "", "serve": "-listen 127.0.0.1:0", "call": "dbsize", "create": "SPARE", "add": "SPARE",
+	"health": "", "info": "", "metrics": "", "skew": "", "serve": "-listen 127.0.0.1:0", "call": "dbsize", "create": "SPARE", "add": "SPARE",
 	"remove": "SECOND", "failover": "SECOND", "reshard": "-count 1 SECOND", "rebalance": "", "fix": "", "scale": "DIR -shards 3",
 	"backup": "DIR/new", "verify": "BACKUP", "prune": "DIR", "restore": "BACKUP", "import": "redis://SOURCE",
 }

@@ -58,10 +58,28 @@ const (
 		"at the risk that it loses the writes that it has not saved when it restarts"
 	CannotAppend = makeRoom + "; if you cannot, send it CONFIG SET appendonly no, at the risk that a restart loses all later writes, even saved ones, " +
 		"until CONFIG SET appendonly yes has rewritten the file"
-	CheckDisk = "check the disk and the log of the node, but do not restart it, because its files lack its last writes; " +
-		"once the disk works, send it BGSAVE, because it can refuse writes until a save succeeds"
 	makeRoom = "make room on its disk (keep its data files)"
 )
+
+// These texts precede LeaveMaster or LeaveReplica. A process stays in its deleted directory, even if a new one gets that name.
+const (
+	CheckDisk = "check the disk and the log of the node, but do not restart it, because its files lack its last writes; " +
+		"once the disk works, send it BGSAVE, because it can refuse writes until a save succeeds; if the disk or its directory is gone for good, "
+	DirectoryGone = "its directory was deleted, and a new one does not help; do not restart it, because it has no files: "
+)
+
+// LeaveMaster replaces a master that will never save again. `replica` is nil if none has its data.
+func LeaveMaster(replica Node) string {
+	// It exits when it cannot record its vote, and with fewer than three masters the replica needs that vote.
+	const afterwards = ", which can make the old master exit (if the failover then fails, run Health again); then stop the old master, and run RemoveNode for it"
+	if replica == nil {
+		return "run Backup, run AddNode with a new node as a replica of this master, and then Failover for that" + afterwards
+	}
+	return fmt.Sprintf("run Backup, and then Failover for %v%s", replica, afterwards)
+}
+
+// LeaveReplica replaces a replica that will never save again.
+const LeaveReplica = "run Backup, give its master another replica, and then run RemoveNode for this one"
 
 // ConvertAppendOnly makes a file that Restore reads. Without cluster mode, Redis would keep the old keys of slots that an
 // atomic migration has moved away. With its cluster-config-file, the server would take the place of the node.

@@ -181,9 +181,10 @@ func (s *Shard) scanInTurn(ctx context.Context, dir string, parts rdb.Parts, awa
 		awaitTurn()
 		return damage
 	})
+	occupied := make([]bool, hashtag.Slots)
 	key, err := reader.Next()
 	for ; err == nil; key, err = reader.Next() {
-		if s.count(key, served) {
+		if s.count(key, served, occupied) {
 			if err := visit(key); err != nil {
 				return err
 			}
@@ -215,15 +216,20 @@ func (s *Shard) scanInTurn(ctx context.Context, dir string, parts rdb.Parts, awa
 }
 
 // count adds a key to the counters, and reports whether it is in the slots of the file, or adopted.
-func (s *Shard) count(key rdb.FileKey, served []bool) bool {
+func (s *Shard) count(key rdb.FileKey, served, occupied []bool) bool {
+	slot := hashtag.Slot(key.Name)
 	switch {
-	case !served[hashtag.Slot(key.Name)] && !s.Adopted[digest(key)]:
+	case !served[slot] && !s.Adopted[digest(key)]:
 		s.StrayKeys++
 		return false
 	case key.DB != 0:
 		s.OtherDBKeys++
 	default:
 		s.Keys++
+	}
+	if !occupied[slot] {
+		occupied[slot] = true
+		s.occupied++
 	}
 	if !slices.Contains(s.Databases, key.DB) {
 		s.Databases = append(s.Databases, key.DB)

@@ -92,6 +92,25 @@ func (m *Manifest) Replaces(older *Manifest) bool {
 	return true
 }
 
+// EvictsAnywayIn reports whether the backup is of a cache that was evicting keys, and c is a cache of at least that size.
+// Such a cache was full, so some keys can be evicted before the last ones are restored.
+func (m *Manifest) EvictsAnywayIn(c *survey.Cluster) bool {
+	var missing int64
+	for _, s := range m.Shards {
+		if s.CacheBytes == 0 {
+			return false
+		}
+		missing += s.CacheBytes
+	}
+	for _, n := range c.Serving() {
+		if !n.Info.HasEvictionPolicy() || n.Info.Int("maxmemory") == 0 {
+			return false
+		}
+		missing -= n.Info.Int("maxmemory")
+	}
+	return missing <= 0
+}
+
 // KeysAround returns the keys of the files that have any of the slots.
 func (m *Manifest) KeysAround(slots string) (keys int64) {
 	wanted := slotTable(slots)
@@ -132,6 +151,10 @@ type Shard struct {
 	ReplicationID string `json:"replication_id"`
 	Offset        int64  `json:"offset"`
 
+	RunID      string `json:"run_id,omitempty"`      // of the master
+	Migrates   int64  `json:"migrates,omitempty"`    // how often that process had run MIGRATE
+	CacheBytes int64  `json:"cache_bytes,omitempty"` // its maxmemory, if it was a cache that evicts keys anyway
+
 	AppendOnly string    `json:"-"` // for a plain file: an append-only file beside it
 	appended   time.Time // when that was last written
 	named      bool      // the caller has named the file itself, and not its directory
@@ -158,6 +181,8 @@ type Contents struct {
 	Unread string `json:"unread,omitempty"`
 
 	Overwritten bool `json:"-"` // redis-cli has left the end of an older, longer file behind the snapshot
+
+	occupied int // the number of slots that have keys
 
 	Databases []int             `json:"-"` // those that have keys
 	Libraries []string          `json:"-"` // the source code of the functions
@@ -321,21 +346,4 @@ func checkSlots(shards []Shard, lacks []Lack) error {
 		return fmt.Errorf("no file is for %s", slotset.Describe(missing))
 	}
 	return nil
-}
-
-// Unharmed returns the masters that serve some of the given slots, and still have keys and the replication stream from
-// which the backup has saved these slots. They have neither restarted nor been replaced since, and have claimed no slots: a slot
-// can have left, lost its keys, and come back.
-func (m *Manifest) Unharmed(c *survey.Cluster, slots []slotmap.Range) (masters []*survey.Node) {
-	for _, s := range m.Shards {
-		had := expand(s.Slots)
-		for _, slot := range had {
-			n := c.Owner[slot]
-			unharmed := n.Up() && n.Info["master_replid"] == s.ReplicationID && n.Info.Keys() > 0 && n.Epoch == s.Epoch
-			if unharmed && !slices.Contains(masters, n) && slotset.Contains(slots, slot) && slotset.Count(n.Slots) <= len(had) {
-				masters = append(masters, n)
-			}
-		}
-	}
-	return masters
 }

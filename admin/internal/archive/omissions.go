@@ -67,17 +67,19 @@ func appendOnlyBeside(file string) (newest string, written time.Time) {
 	return newest, written
 }
 
+// unlikely is the probability below which empty slots are no chance. The hashes of similar names are less even than random
+// numbers, so it is far below what statistics needs.
+const unlikely = 1e-9
+
 // unlikelyGaps returns the runs of empty slots that are too long to be chance. The hash spreads keys and hash tags
 // evenly, so such a run most likely belongs to a shard whose file is missing. With fewer than about 50 occupied slots,
 // even a third of all slots can be empty by chance.
 func unlikelyGaps(empty []uint16, occupiedSlots int) []uint16 {
-	// The hashes of similar names are less even than random numbers, so the limit is far below what statistics needs.
-	const limit = 1e-9
 	occupied := float64(occupiedSlots)
 	var gaps []slotmap.Range
 	for _, r := range slotset.Ranges(empty) {
 		// A run can begin after each occupied slot, and all the others must miss it.
-		if occupied > 0 && occupied*math.Pow(1-float64(r.Len())/hashtag.Slots, occupied-1) < limit {
+		if occupied > 0 && occupied*math.Pow(1-float64(r.Len())/hashtag.Slots, occupied-1) < unlikely {
 			gaps = append(gaps, r)
 		}
 	}

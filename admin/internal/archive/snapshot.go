@@ -8,6 +8,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
@@ -56,6 +57,26 @@ func frame(src *bufio.Reader, header string) (io.Reader, error) {
 		return nil, fmt.Errorf("PSYNC: %.60q is not the length of a snapshot", header)
 	}
 	return &sizedReader{io.LimitedReader{R: src, N: size}}, nil
+}
+
+// shareOf returns a function that estimates how much of a snapshot of n was read, given the bytes so far. A snapshot
+// without a disk has no known length. But it is smaller than the data in memory, and a node that is still writing it tells
+// once a second how many keys are done.
+func shareOf(ctx context.Context, n *survey.Node, snapshot io.Reader) func(read int64) float64 {
+	if sized, ok := snapshot.(*sizedReader); ok {
+		size := max(1, sized.N)
+		return func(int64) float64 { return 1 - float64(sized.N)/float64(size) }
+	}
+	share, asked := 0.0, time.Now()
+	return func(read int64) float64 {
+		if time.Since(asked) >= time.Second {
+			reply, _ := n.Within(time.Second).Do(ctx, "INFO", "persistence") // without it, the estimate stands still
+			info := survey.ParseInfo(reply.Text)
+			share = max(share, min(1, info.Float("current_save_keys_processed")/max(1, info.Float("current_save_keys_total"))))
+			asked = time.Now()
+		}
+		return max(share, min(1, float64(read)/max(1, n.Info.Float("used_memory_dataset"))))
+	}
 }
 
 // A sizedReader is a LimitedReader that fails if its source ends early.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/internal/shared/rdb"
@@ -28,7 +29,10 @@ func (r Reader) Do(args ...any) (link.Reply, error) {
 
 // Equal reports for each key whether the servers behind a and b have the same value. It ignores the time to live of the
 // keys. It needs a few pipelines for each type, however many keys there are.
-func Equal(keys []string, a, b Reader) ([]bool, error) {
+//
+// The two sides are read at different moments. So one of them may lack a field of a hash that has expired, or does so
+// within `margin`, which also covers the difference between the clocks.
+func Equal(keys []string, a, b Reader, margin time.Duration) ([]bool, error) {
 	first, err := contents(keys, a)
 	if err != nil {
 		return nil, err
@@ -37,34 +41,58 @@ func Equal(keys []string, a, b Reader) ([]bool, error) {
 	if err != nil {
 		return nil, err
 	}
-	equal := make([]bool, len(keys))
+	equal, horizon := make([]bool, len(keys)), time.Now().Add(margin).UnixMilli()
 	for i, key := range keys {
-		equal[i] = reflect.DeepEqual(first[key], second[key])
+		x, y := first.hashes[key], second.hashes[key]
+		equal[i] = reflect.DeepEqual(first.parts[key], second.parts[key]) && x.isIn(y, horizon) && y.isIn(x, horizon)
 	}
 	return equal, nil
+}
+
+// A hash has the fields of a key by their names. A key that does not exist is an empty hash.
+type hash map[string]field
+
+type field struct {
+	value     string
+	expiresAt int64 // in Unix milliseconds; 0 if the field does not expire
+}
+
+// isIn reports whether the other hash has all fields of h, except for those that it lacks and that expire by the horizon.
+func (h hash) isIn(other hash, horizon int64) bool {
+	for name, own := range h {
+		counterpart, found := other[name]
+		expiring := own.expiresAt != 0 && own.expiresAt <= horizon
+		if found && counterpart != own || !found && !expiring {
+			return false
+		}
+	}
+	return true
 }
 
 // A batch reads the values of keys, in a form that is the same on every server. After an error it sends nothing more,
 // and all replies are empty.
 type batch struct {
 	reader Reader
-	parts  map[string][]any // what was read of each key
+	parts  map[string][]any // what was read of each key, unless it is a hash
+	hashes map[string]hash
 	err    error
 }
 
-// contents returns the type and the value of each key.
-func contents(keys []string, reader Reader) (map[string][]any, error) {
-	b := batch{reader: reader, parts: map[string][]any{}}
+// contents reads the type and the value of each key.
+func contents(keys []string, reader Reader) (*batch, error) {
+	b := &batch{reader: reader, parts: map[string][]any{}, hashes: map[string]hash{}}
 	byKind := map[string][]string{}
 	keys = slices.Compact(slices.Sorted(slices.Values(keys))) // a scan can return a key twice
 	for key, kind := range b.each(keys, "TYPE") {
 		byKind[kind.Text] = append(byKind[kind.Text], key)
-		b.add(key, kind.Text)
+		if kind.Text != "hash" && kind.Text != "none" {
+			b.add(key, kind.Text)
+		}
 	}
 	for kind, keys := range byKind {
 		b.readValues(kind, keys)
 	}
-	return b.parts, b.err
+	return b, b.err
 }
 
 func (b *batch) add(key string, parts ...any) { b.parts[key] = append(b.parts[key], parts...) }
@@ -98,6 +126,7 @@ func (b *batch) eachBuilt(keys []string, build func(key string) link.Cmd) map[st
 
 func (b *batch) readValues(kind string, keys []string) {
 	switch kind {
+	case "none":
 	case "string":
 		for key, value := range b.each(keys, "GET") {
 			b.add(key, value)
@@ -138,7 +167,10 @@ func (b *batch) readHashes(keys []string) {
 	names := map[string][]string{}
 	for key, reply := range b.each(keys, "HGETALL") {
 		fields := pairs(reply)
-		b.add(key, fields)
+		b.hashes[key] = hash{}
+		for name, value := range fields {
+			b.hashes[key][name] = field{value: value}
+		}
 		if len(fields) > 0 {
 			names[key] = slices.Sorted(maps.Keys(fields))
 		}
@@ -158,8 +190,11 @@ func (b *batch) readHashes(keys []string) {
 	}
 	for key, times := range expiries {
 		for i, at := range times.List {
-			if at.Int > 0 {
-				b.add(key, i, at.Int)
+			const gone = -2
+			if name := names[key][i]; at.Int == gone {
+				delete(b.hashes[key], name)
+			} else if at.Int > 0 {
+				b.hashes[key][name] = field{b.hashes[key][name].value, at.Int}
 			}
 		}
 	}

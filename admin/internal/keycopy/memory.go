@@ -2,6 +2,7 @@ package keycopy
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -26,7 +27,7 @@ type room struct {
 }
 
 // take subtracts the worst case of a key from the room of its master, and reports whether it fits. If `alone` is set, it
-// is enough that the estimate fits, and the last 10 % of maxmemory must cover its error.
+// is enough that the estimate fits. At a master that would evict keys, the last 10 % of maxmemory must then cover its error.
 func (r *room) take(key string, payload []byte, alone bool) bool {
 	const keyOverhead = 100
 	master := r.cluster.Owner[hashtag.Slot(key)]
@@ -36,15 +37,22 @@ func (r *room) take(key string, payload []byte, alone bool) bool {
 	}
 	likely, worst := rdb.Footprint(payload)
 	name := int64(len(key) + keyOverhead)
-	if name+worst > free && (!alone || name+likely > free) {
+	forEstimate := free
+	if free > 0 && master.Info.HasEvictionPolicy() {
+		forEstimate = master.Info.FreeMemory()
+	}
+	if name+worst > free && (!alone || name+likely > forEstimate) {
 		return false
 	}
 	r.free[master] = free - name - worst
 	return true
 }
 
+// errNoRoom tells the refusal of admit from that of a server, which concerns an earlier batch.
+var errNoRoom = fmt.Errorf("%w", move.ErrNoMemory)
+
 // admit returns how many of n keys can be written now, beginning with the first. `item` returns a key and its payload.
-// If the first key does not fit into its master, the error wraps move.ErrNoMemory, and ends with `remedy`.
+// If the first key does not fit into its master, the error wraps errNoRoom, and ends with `remedy`.
 func (t *Target) admit(ctx context.Context, n int, item func(i int) (string, []byte), remedy string) (fitting int, err error) {
 	fill := func(fresh bool) {
 		for ; fitting < n; fitting++ {
@@ -69,7 +77,10 @@ func (t *Target) admit(ctx context.Context, n int, item func(i int) (string, []b
 	err = t.Surveyor.Until(ctx, func(c *survey.Cluster) error {
 		t.room = room{cluster: c, free: map[*survey.Node]int64{}, taken: time.Now()}
 		for _, master := range c.Serving() {
-			t.room.free[master] = master.Info.FreeMemory()
+			t.room.free[master] = master.Info.Room()
+			if t.unused && !master.Info.HasEvictionPolicy() { // it refuses what does not fit, and no client needs the rest
+				t.room.free[master] = math.MaxInt64
+			}
 		}
 		fitting = 0
 		if fill(true); fitting > 0 {
@@ -77,7 +88,7 @@ func (t *Target) admit(ctx context.Context, n int, item func(i int) (string, []b
 		}
 		key, _ := item(0)
 		if master := c.Owner[hashtag.Slot(key)]; master.Up() {
-			return retry.Finalf("%w: %v would exceed 90 %% of its maxmemory: %s", move.ErrNoMemory, master, remedy)
+			return retry.Finalf("%w: %v would come too close to its maxmemory: %s", errNoRoom, master, remedy)
 		}
 		return c.Covered()
 	})
@@ -136,17 +147,12 @@ func (g *Gauge) Check(ctx context.Context) error {
 	return nil
 }
 
-// sessionBytes covers what a server allocates for an import that reads no value: three connections, and a histogram of
-// latencies for each command that it had not run before. Redis 7.0 needs 350 KB.
-const sessionBytes = 512 << 10
-
 // protects reports whether the server must not evict keys. A cache that was full and evicting before the copy began
-// goes on evicting, whatever the copy does. The few keys that the login of the copy can have evicted do not show that.
+// goes on evicting, whatever the copy does.
 // A source need not be full at that moment: the copy adds nothing to it, so its clients have filled it again.
 func (g *Gauge) protects(server survey.Info) bool {
 	before := g.began.same(server)
-	perKey := (before.Int("used_memory") - before.Int("used_memory_startup")) / max(1, before.Keys())
-	evicting := (before.FreeMemory() == 0 || g.side == AtSource) && before.Int("evicted_keys")-1 > sessionBytes/max(1, perKey)
+	evicting := (before.FreeMemory() == 0 || g.side == AtSource) && before.Evicts()
 	return !g.allowed && !evicting
 }
 
@@ -159,20 +165,15 @@ func (g *Gauge) readLimits() (batch, single int64) {
 		if limit == 0 {
 			continue
 		}
-		share := headroom(info) / 4 // the sizes are estimates, and clients need memory too
+		share := info.Headroom() / 4 // the sizes are estimates, and clients need memory too
 		if info.CanEvict() && g.protects(info) {
-			single = min(single, headroom(info))
+			single = min(single, info.Headroom())
 		} else {
 			share = max(share, limit/256) // a full server would otherwise be read key by key
 		}
 		batch = min(batch, share)
 	}
 	return batch, single
-}
-
-// headroom returns the bytes that a server with a maxmemory can allocate without an eviction.
-func headroom(server survey.Info) int64 {
-	return max(0, server.Int("maxmemory")-server.Int("used_memory")+server.Int("mem_not_counted_for_evict"))
 }
 
 // scanCount returns how many names one SCAN should return: the default of ScanAll, or fewer near maxmemory.
@@ -183,7 +184,7 @@ func (g *Gauge) scanCount() int {
 
 // CheckHeadroom returns an error if a server is so full that even the smallest commands would evict keys.
 func (g *Gauge) CheckHeadroom() error {
-	if _, single := g.readLimits(); single < sessionBytes {
+	if _, single := g.readLimits(); single < survey.SessionBytes {
 		return retry.Finalf("%w: %s has only %d bytes left below maxmemory, and would evict keys: %s", move.ErrNoMemory, g.side, single, advice.StopEvictions)
 	}
 	return nil

@@ -106,6 +106,9 @@ func (s Servers) Replica() survey.Info {
 	return nil
 }
 
+// AreCluster reports whether the servers are the masters of a cluster.
+func (s Servers) AreCluster() bool { return len(s) > 0 && s[0]["cluster_enabled"] == "1" }
+
 // LackFunctions reports whether all servers say that they have no functions.
 func (s Servers) LackFunctions() bool {
 	return !slices.ContainsFunc(s, func(info survey.Info) bool { return !info.LacksFunctions() })
@@ -125,14 +128,23 @@ func (s Servers) CheckCurrent() error {
 	return nil
 }
 
+// SourceUnfinished reports whether the source shows an unfinished restore. A user may lack the permission to see that.
+func (im *Import) SourceUnfinished(ctx context.Context) (bool, error) {
+	missing, err := im.SourceZero.missing(ctx, []string{markerKey})
+	if unavailable(err) {
+		return false, nil
+	}
+	return err == nil && len(missing) == 0, err
+}
+
 // CheckDeletion returns an error unless a key that the source lacks was certainly deleted there.
 func (im *Import) CheckDeletion(ctx context.Context) error {
 	now, err := im.Source.Servers(ctx)
 	if err != nil {
 		return err
 	}
-	marker, err := im.SourceZero.reader(ctx).Do("EXISTS", markerKey)
-	if err != nil && !unavailable(err) {
+	unfinished, err := im.SourceUnfinished(ctx)
+	if err != nil {
 		return err
 	}
 	var doubt string
@@ -143,7 +155,7 @@ func (im *Import) CheckDeletion(ctx context.Context) error {
 		doubt = fmt.Sprintf("it is a replica, and may lack keys of its master: import from %s:%s", now.Replica()["master_host"], now.Replica()["master_port"])
 	case keys == 0:
 		doubt = "it is empty, so all keys that match would be deleted"
-	case marker.Int > 0:
+	case unfinished:
 		doubt = "it has an unfinished restore"
 	case slices.ContainsFunc(now, im.Planned.lacks):
 		doubt = "it has restarted or failed over since the plan was made: check its data, and run Import again"

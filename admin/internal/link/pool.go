@@ -98,3 +98,8 @@ func (p *Pool) keep(e endpoint, c *Conn) bool {
 	p.idle[e], c.idleSince = c, time.Now()
 	return true
 }
+
+// CloseUnidentified closes the idle connections of the peers that have no ID.
+func (p *Pool) CloseUnidentified() {
+	p.closeIdle(func(e endpoint, _ *Conn) bool { return e.id == "" })
+}

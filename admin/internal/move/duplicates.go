@@ -53,7 +53,7 @@ func (p *pair) resolve(ctx context.Context, key sample.Key) error {
 // If the duplicate differs from the owner's copy, preserve returns ErrConflict. With SetAsideConflicts, it saves the
 // duplicate under a new name instead.
 func (p *pair) preserve(ctx context.Context, key sample.Key, owner, other *survey.Node) error {
-	equal, err := compare.Equal([]string{key.Name}, asking(ctx, owner, key.DB), asking(ctx, other, key.DB))
+	equal, err := compare.Equal([]string{key.Name}, asking(ctx, owner, key.DB), asking(ctx, other, key.DB), 0)
 	if err != nil || equal[0] {
 		return err
 	}

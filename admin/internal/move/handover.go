@@ -16,8 +16,7 @@ import (
 )
 
 // timeToFinish is how long a cancelled move goes on with the slots that are open. Otherwise these would refuse multi-key commands
-// until the next run, and a MIGRATE that is cut off leaves its keys in doubt. At 20 ms from the nodes, it is enough for a
-// slot with 5,000 small keys.
+// until the next run. At 20 ms from the nodes, it is enough for a slot with 5,000 small keys.
 const timeToFinish = time.Second
 
 // moveInParts uses MIGRATE to move a group of slots whose migration has not begun.
@@ -178,13 +177,16 @@ func (p *pair) release(ctx context.Context) error {
 
 // clearMarks removes MIGRATING from the handed slots that the source, in its state `from`, no longer claims. Clients do not
 // notice such a mark. The commands `more` follow in the same request.
+//
+// Valkey clears the mark itself, but does not replicate that. Without STABLE, its replication stream would end with
+// MIGRATING, and a replica that replays the stream after a restart would reopen the slot when it takes over.
 func (p *pair) clearMarks(ctx context.Context, from *survey.Node, more ...link.Cmd) error {
 	var marked, claimed []uint16
 	for _, slot := range p.handed {
 		switch {
 		case slotset.Contains(from.Slots, slot):
 			claimed = append(claimed, slot)
-		case from.IsMaster() && from.Migrating[slot] != "": // Valkey clears the mark itself, and a source that has lost its last slot can be a replica
+		case from.IsMaster() && (from.Migrating[slot] != "" || from.Info.ReplicatesSetSlot()): // a source that has lost its last slot can be a replica
 			marked = append(marked, slot)
 		}
 	}

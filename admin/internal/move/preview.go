@@ -27,6 +27,9 @@ type preview struct {
 // startPreview replaces the preview with one of g.
 func (p *pair) startPreview(ctx context.Context, g group) {
 	p.stopPreview()
+	if p.listing(firstListing) == minBatch { // the source has no memory for another connection
+		return
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	v, reader := &preview{slots: g.slots, cancel: cancel, done: make(chan struct{})}, p.beside(previewConn)
 	p.preview = v

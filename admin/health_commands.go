@@ -1,0 +1,34 @@
+package admin
+
+import (
+	"cmp"
+	"net"
+	"strings"
+
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
+	"github.com/slotmesh/slotmesh/admin/internal/slotset"
+	"github.com/slotmesh/slotmesh/admin/internal/survey"
+	"github.com/slotmesh/slotmesh/internal/shared/shell"
+)
+
+// commands returns Finding.Commands.
+func commands(c *survey.Cluster, f Finding) []string {
+	var seeds []string
+	for _, n := range c.Up() {
+		if len(seeds) < 2 || f.Code == "new-address" { // a node with a new address can be found only as a seed
+			seeds = append(seeds, n.Dialed())
+		}
+	}
+	words := []string{"{cluster}", "-addrs " + shell.Word(strings.Join(seeds, ","))}
+	if len(f.Slots) > 0 {
+		words = append(words, "{slots}", slotset.Format(f.Slots))
+	}
+	if len(f.Nodes) == 1 {
+		n := c.ByID[f.Nodes[0]]
+		words = append(words, "{node}", shell.Word(cmp.Or(n.KnownAddr(), n.ID)))
+		if host, port, err := net.SplitHostPort(n.Dialed()); err == nil {
+			words = append(words, "{server}", "-h "+shell.Word(host)+" -p "+port)
+		}
+	}
+	return advice.Commands(f.Remedy, strings.NewReplacer(words...))
+}
