@@ -56,6 +56,8 @@ type Attempted struct {
 	// Resumes marks a lost write that was allowed to repeat in an earlier round. Any write that it needs, and that has run since,
 	// was repeated too.
 	Resumes bool
+	// MayReplay marks a write that has run, and that the caller lets run twice: see Replays.
+	MayReplay bool
 }
 
 // maxPasses limits the passes of OutOfOrder. A chain of writes that each share one key with the next would need one for each link.
@@ -65,7 +67,7 @@ const maxPasses = 4
 // later command that has run, or with any other write that is lost and not repeated. A lost read has no effect that anybody sees.
 //
 // Lost writes that are all repeated run in their order once more. Any other command before them fails, because it could follow their first attempt.
-// A write that has its reply is never repeated, so a lost write that needs it fails too: see Uses.Precede.
+// A lost write also fails if it needs a write that has run, and that Replays has not chosen: see Uses.Precede.
 //
 // Nothing is held back before a refusal. An implicit MULTI would avoid these failures, but would cost every quiet pipeline round trips
 // and CPU time.

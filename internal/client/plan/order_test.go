@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -64,6 +65,32 @@ func TestOutOfOrder(t *testing.T) {
 		}
 		before, _, _ := strings.Cut(pipeline, "?")
 		require.Equal(t, fails, OutOfOrder(cmds)[strings.Count(before, ";")], pipeline)
+	}
+}
+
+func TestReplays(t *testing.T) {
+	for pipeline, want := range map[string][]Group{
+		"set a ran; push a lost":  {{0, 1}},
+		"set a ran; set a lost":   nil,
+		"set a lost; push a lost": nil,
+		"set a ran; set z ran; push ab ran; push a ran; push b lost": {{0, 2, 3, 4}},
+		"set a ran; set b ran; push b lost; push a lost":             {{0, 3}, {1, 2}},
+		"set * ran; set b ran; push a lost":                          {{0, 1, 2}},
+		"get a ran; set a ran; push a lost":                          {{1, 2}},
+		"set a ran; get a ran; push a lost":                          nil,
+		"set a ran once; push a lost":                                nil,
+		"set a ran; push a lost; push a lost once":                   nil,
+	} {
+		var cmds []Attempted
+		for line := range strings.SplitSeq(pipeline, ";") {
+			ran, twice := strings.Contains(line, "ran"), !strings.Contains(line, "once")
+			cmds = append(cmds, Attempted{Use: parseUse(line), Ran: ran, Lost: !ran, Repeats: !ran && twice, MayReplay: ran && twice})
+		}
+		got := Replays(cmds)
+		require.ElementsMatch(t, want, got, pipeline)
+		for _, i := range slices.Concat(got...) {
+			require.False(t, OutOfOrder(cmds)[i], pipeline)
+		}
 	}
 }
 

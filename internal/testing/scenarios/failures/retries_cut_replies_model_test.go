@@ -133,9 +133,9 @@ func TestSized_IdempotentCallLeavesTheDataOfOneRunWhereverItsRepliesEnd(t *testi
 		send   func(ctx context.Context, c *slotmesh.Client, cmds []redis.Cmder) error
 		hooked bool
 	}{
-		"pipeline":                 {send: inPipeline},
-		"rounds of a batch":        {send: inRounds},
-		"rounds that pass through": {send: inRounds, hooked: true},
+		"pipeline":           {send: inPipeline},
+		"rounds of a batch":  {send: inRounds},
+		"rounds with a hook": {send: inRounds, hooked: true},
 		"Retry": {send: func(ctx context.Context, c *slotmesh.Client, cmds []redis.Cmder) error {
 			results, _ := batch.Do(context.Background(), c, cmds)
 			return results.Retry(ctx, c)
@@ -179,7 +179,7 @@ func TestSized_IdempotentCallLeavesTheDataOfOneRunWhereverItsRepliesEnd(t *testi
 							require.Negative(c.T, r.lines.Load(), "a reply was lost")
 						})
 						outcomes[slotmesh.OutcomeOf(err)]++
-						if replies == 0 {
+						if replies == 0 || name == "pipeline" {
 							require.NoError(c.T, err, "%v can be repeated as a whole", p)
 						}
 						if err == nil || name == "pipeline" || name == "Retry" { // after a failure, a batch skips its later rounds
@@ -188,7 +188,7 @@ func TestSized_IdempotentCallLeavesTheDataOfOneRunWhereverItsRepliesEnd(t *testi
 					}
 				}
 				require.Zero(c.T, outcomes[slotmesh.NotExecuted])
-				require.Positive(c.T, outcomes[slotmesh.Unknown])
+				require.Equal(c.T, name != "pipeline", outcomes[slotmesh.Unknown] > 0, "what has run in an earlier round is not sent again")
 				require.Greater(c.T, outcomes[slotmesh.Done], outcomes[slotmesh.Unknown])
 			})
 		})
