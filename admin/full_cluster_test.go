@@ -34,6 +34,7 @@ func TestCacheThatEvictsAnywayNeedsNoOption(t *testing.T) {
 
 	b.Apply(b.Admin.AddNode(ctx, second, ""))
 	b.Apply(b.Admin.Reshard(ctx, second, firstSlots(20), admin.MoveOptions{}))
+	fillSlots(b, 20, 120) // a cache that has room does not evict anyway
 	b.Apply(b.Admin.RemoveNode(ctx, []string{second}, admin.MoveOptions{}))
 	require.Greater(t, b.Info(first).Keys(), int64(300))
 

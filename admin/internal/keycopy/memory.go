@@ -152,7 +152,7 @@ func (g *Gauge) Check(ctx context.Context) error {
 // A source need not be full at that moment: the copy adds nothing to it, so its clients have filled it again.
 func (g *Gauge) protects(server survey.Info) bool {
 	before := g.began.same(server)
-	evicting := (before.FreeMemory() == 0 || g.side == AtSource) && before.Evicts()
+	evicting := (before.FreeMemory() == 0 || g.side == AtSource) && before.HasEvicted()
 	return !g.allowed && !evicting
 }
 

@@ -56,13 +56,26 @@ func (i Info) CanEvict() bool {
 	return slices.ContainsFunc(i.Databases(), func(db int) bool { return i.Parts(fmt.Sprint("db", db)).Int("expires") > 0 })
 }
 
-// Evicts reports whether the node is a cache that evicts keys in its ordinary work. The few keys that the login of an
-// operation can have evicted do not show that. Neither do evictions at a limit that has been raised since.
-func (i Info) Evicts() bool {
+// HasEvicted reports whether the node has evicted keys at its present limit. The few keys that the login of an operation can have
+// evicted do not show that.
+func (i Info) HasEvicted() bool {
 	limit := i.Int("maxmemory")
-	wasFull := limit > 0 && i.Int("used_memory_peak") >= limit/10*9
+	wasFull := limit > 0 && i.Int("used_memory_peak") >= limit/100*99
 	perKey := (i.Int("used_memory") - i.Int("used_memory_startup")) / max(1, i.Keys())
 	return wasFull && i.HasEvictionPolicy() && i.Int("evicted_keys")-1 > SessionBytes/max(1, perKey)
+}
+
+// Evicts reports whether the node is a cache that evicts keys in its ordinary work. The counters cover its whole life, so it must
+// still be full: one incident in its past does not make it a cache. Nor is it one if its policy protects some of its keys.
+func (i Info) Evicts() bool { return i.HasEvicted() && i.FreeMemory() == 0 && i.mayEvictAll() }
+
+func (i Info) mayEvictAll() bool {
+	hasDurableKeys := func(db int) bool {
+		counts := i.Parts(fmt.Sprint("db", db))
+		return counts.Int("expires") < counts.Int("keys")
+	}
+	isVolatile := strings.HasPrefix(i["maxmemory_policy"], "volatile-")
+	return i.HasEvictionPolicy() && !(isVolatile && slices.ContainsFunc(i.Databases(), hasDurableKeys))
 }
 
 // EvictsAnyway reports whether evictions are part of the ordinary work of the master n.
@@ -70,7 +83,7 @@ func (i Info) Evicts() bool {
 // A master that was just added, promoted or restarted has evicted nothing yet. But the hash spreads the same kinds of
 // keys over all shards, so such a master counts as a cache if at least half of the shards evict.
 func (c *Cluster) EvictsAnyway(n *Node) bool {
-	if !n.Info.HasEvictionPolicy() || n.Info.Int("maxmemory") == 0 {
+	if !n.Info.mayEvictAll() || n.Info.Int("maxmemory") == 0 {
 		return false
 	}
 	evicts := func(n *Node) bool { return n.Info.Evicts() }

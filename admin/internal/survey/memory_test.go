@@ -1,38 +1,29 @@
 package survey
 
 import (
-	"fmt"
+	"maps"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
-
-	"github.com/slotmesh/slotmesh/slotmap"
+	"github.com/stretchr/testify/require"
 )
 
-func TestMasterCountsAsACacheOnlyIfItOrHalfOfTheShardsEvict(t *testing.T) {
-	server := func(policy string, evicted, peak int) Info {
-		return Info{
-			"maxmemory": "100000000", "maxmemory_policy": policy, "used_memory": "50000000", "db0": "keys=50000",
-			"used_memory_peak": fmt.Sprint(peak), "evicted_keys": fmt.Sprint(evicted),
-		}
-	}
-	evicting, quiet := server("allkeys-lru", 10_000, 1e8), server("allkeys-lru", 0, 1e8)
-	for name, test := range map[string]struct {
-		masters []Info
-		want    bool // for the first
+func TestOnlyAFullMasterWhoseKeysMayAllBeEvictedIsACache(t *testing.T) {
+	for name, c := range map[string]struct {
+		change Info
+		want   bool
 	}{
-		"it evicts":           {[]Info{evicting, quiet, quiet}, true},
-		"it is new":           {[]Info{quiet, evicting, evicting}, true},
-		"one shard is hot":    {[]Info{quiet, evicting, quiet}, false},
-		"it is a store":       {[]Info{server("noeviction", 0, 1e8), evicting, evicting}, false},
-		"only a login":        {[]Info{server("allkeys-lru", 100, 1e8)}, false},
-		"maxmemory is raised": {[]Info{server("allkeys-lru", 10_000, 5e7)}, false},
+		"full and evicting":         {nil, true},
+		"all keys expire":           {Info{"maxmemory_policy": "volatile-lru", "db0": "keys=9000,expires=9000"}, true},
+		"some keys are protected":   {Info{"maxmemory_policy": "volatile-lru", "db0": "keys=9000,expires=2000"}, false},
+		"was full once":             {Info{"used_memory": "76000000"}, false},
+		"evicted at a lower limit":  {Info{"used_memory": "95000000", "used_memory_peak": "95000000"}, false},
+		"evicted only at the login": {Info{"evicted_keys": "3"}, false},
 	} {
-		var nodes []*Node
-		for i, info := range test.masters {
-			e := &Entry{ID: fmt.Sprint(i), Flags: []string{"master"}, Slots: []slotmap.Range{{First: uint16(i), Last: uint16(i)}}}
-			nodes = append(nodes, &Node{Entry: e, Info: info})
+		info := Info{
+			"maxmemory": "100000000", "used_memory": "99900000", "used_memory_peak": "100100000",
+			"maxmemory_policy": "allkeys-lru", "evicted_keys": "5000", "db0": "keys=9000,expires=0",
 		}
-		assert.Equal(t, test.want, NewCluster(nodes).EvictsAnyway(nodes[0]), name)
+		maps.Copy(info, c.change)
+		require.Equal(t, c.want, info.Evicts(), name)
 	}
 }

@@ -100,7 +100,7 @@ func TestForEachMasterOfABridgeConfiguresOnlyMasters(t *testing.T) {
 		replica, promoted := c.Faults.Replicas(masters[0])[0], c.Faults.Replicas(masters[1])[0]
 		require.NoError(t, errors.Join(c.Kill(replica), c.Kill(masters[1]), c.Faults.Promote(ctx, promoted)))
 		time.Sleep(time.Minute) // until the cluster has marked both as failed
-		ctx = t.Context() // a deadline would let the last call wait for the replica
+		ctx = t.Context()       // a deadline would let the last call wait for the replica
 		require.NoError(t, rdb.ForEachMaster(ctx, configure("noeviction")))
 		require.ErrorContains(t, rdb.ForEachShard(ctx, configure("noeviction")), replica)
 	})
