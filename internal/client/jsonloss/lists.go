@@ -1,18 +1,21 @@
 package jsonloss
 
 import (
+	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 )
 
-// The elements of a list have no names, so only their texts show what has become of them. Unknown members at a wrong element are
-// worse than an error. So only two kinds of change are accepted: elements were edited in place or appended, or unchanged elements
-// have kept their order while others were removed or inserted.
+// The elements of a list have no names. An element is the same after a change if its text is unchanged, or if its identity is
+// unchanged and unique in both lists. If an element with extras is gone and another one is new, it may have been edited or
+// replaced. Both guesses can be wrong, so the merge fails, unless the list is used as a queue.
 
 // A list is an array before and after a change.
 type list struct {
 	old, changed []*node
 	extras       []*extras // for each old element, or nil
+	origins      []int     // for each changed element, its old position or -1
 }
 
 func (m *merger) mergeList(x *extras, changed *node) string {
@@ -20,24 +23,23 @@ func (m *merger) mergeList(x *extras, changed *node) string {
 		m.failed = true
 		return changed.text
 	}
-	l := list{x.old.children, changed.children, make([]*extras, len(x.old.children))}
+	l := list{x.old.children, changed.children, make([]*extras, len(x.old.children)), slices.Repeat([]int{-1}, len(changed.children))}
+	idName := ""
 	for _, y := range x.inner {
 		i, _ := strconv.Atoi(y.name)
-		l.extras[i] = y
+		l.extras[i], idName = y, y.idName
 	}
-	origins, ok := l.inPlace()
-	if !ok {
-		origins, ok = l.inOrder()
-	}
-	if !ok {
+	l.matchIdentities(idName)
+	if !l.matchTexts() || !l.isClear(idName) {
 		m.failed = true
 		return changed.text
 	}
 	var parts []string
 	for j, element := range l.changed {
 		var y *extras
-		if i, stays := origins[j]; stays {
+		if i := l.origins[j]; i >= 0 {
 			y, l.extras[i] = l.extras[i], nil
+			m.origins[element] = l.old[i]
 		}
 		parts = append(parts, m.merge(y, element))
 	}
@@ -52,102 +54,81 @@ func (m *merger) mergeList(x *extras, changed *node) string {
 	return changed.with(parts)
 }
 
-// inPlace maps each new position to the same old one, if each element with extras is unchanged or clearly edited.
-func (l list) inPlace() (origins map[int]int, ok bool) {
-	if len(l.changed) < len(l.old) {
-		return nil, false
-	}
-	type fact struct{ name, text string }
-	origins = make(map[int]int, len(l.old))
-	var edited []int
-	left := make(map[string]int)   // the edited elements by their old text
-	owners := make(map[fact][]int) // and by their old members
-	for i, old := range l.old {
-		origins[i] = i
-		if old.text == l.changed[i].text {
-			continue
+// idNameOf returns the name of the member that identifies an object: "id" in any case, or else the first name. The names come
+// from the type if possible, because the text can omit members.
+func idNameOf(s *shape, old *node) string {
+	var names []string
+	if s.kind == reflect.Struct && !s.writesItself {
+		for i := range s.members {
+			names = append(names, s.members[i].jsonName)
 		}
-		edited = append(edited, i)
-		left[old.text] = i
+	} else if s.kind != reflect.Map && old.isObject() {
 		for _, child := range old.children {
-			owners[fact{child.name, child.text}] = append(owners[fact{child.name, child.text}], i)
+			names = append(names, child.name)
 		}
 	}
-	if !slices.ContainsFunc(edited, func(i int) bool { return l.extras[i] != nil }) {
-		return origins, true
+	if names == nil {
+		return ""
 	}
-	for j, element := range l.changed {
-		if _, hasMoved := left[element.text]; hasMoved && (j >= len(l.old) || l.old[j].text != element.text) {
-			return nil, false
-		}
-	}
-	for _, i := range edited {
-		element, before := l.changed[i], l.old[i].byName()
-		if l.extras[i] != nil && element.text != "null" && !resembles(l.old[i], element) {
-			return nil, false
-		}
-		// An element that was moved and edited has taken its members from another one.
-		own := common(l.old[i], element)
-		for _, child := range element.children {
-			if was := before[child.name]; was != nil && was.text == child.text {
-				continue
-			}
-			if slices.ContainsFunc(owners[fact{child.name, child.text}], func(k int) bool { return common(l.old[k], element) >= own }) {
-				return nil, false
-			}
-		}
-	}
-	for _, element := range l.changed[len(l.old):] {
-		if slices.ContainsFunc(edited, func(i int) bool { return common(l.old[i], element) >= max(1, common(l.old[i], l.changed[i])) }) {
-			return nil, false
-		}
-	}
-	return origins, true
+	return names[max(0, slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, "id") }))]
 }
 
-// inOrder maps the new positions of the unchanged elements to their old ones. The other elements with extras must clearly be gone.
-func (l list) inOrder() (origins map[int]int, ok bool) {
-	positions, counts := make(map[string][]int), make(map[string]int)
-	for i, old := range l.old {
-		positions[old.text] = append(positions[old.text], i)
+// identity returns the text of the member that identifies n, or "". Zero identifies nothing. Nor does a number such as a
+// quantity, so a number needs a name like "UserID".
+func (n *node) identity(idName string) string {
+	if !n.isObject() {
+		return ""
 	}
-	for _, element := range l.changed {
-		counts[element.text]++
+	i := slices.IndexFunc(n.children, func(child *node) bool { return strings.EqualFold(child.name, idName) })
+	if i < 0 {
+		return ""
 	}
-	for text, equal := range positions {
-		if n := counts[text]; n != 0 && n != len(equal) && !l.areInterchangeable(equal) {
-			return nil, false
+	text := n.children[i].text
+	canIdentify := text[0] == '"' || strings.HasSuffix(strings.ToLower(idName), "id")
+	if !canIdentify || slices.Contains([]string{`""`, "0", "null", "false", "true"}, text) {
+		return ""
+	}
+	return text
+}
+
+func positionsBy(elements []*node, key func(*node) string) map[string][]int {
+	positions := make(map[string][]int, len(elements))
+	for i, element := range elements {
+		k := key(element)
+		positions[k] = append(positions[k], i)
+	}
+	return positions
+}
+
+func (l list) matchIdentities(idName string) {
+	identity := func(n *node) string { return n.identity(idName) }
+	before := positionsBy(l.old, identity)
+	for id, now := range positionsBy(l.changed, identity) {
+		if id != "" && len(now) == 1 && len(before[id]) == 1 {
+			l.origins[now[0]] = before[id][0]
 		}
 	}
-	origins = make(map[int]int)
-	type insertion struct {
-		*node
-		after int // the old position of the last unchanged element before it
-	}
-	var inserted []insertion
-	stays, last := make([]bool, len(l.old)), -1
-	for j, element := range l.changed {
-		candidates := positions[element.text]
-		if len(candidates) == 0 {
-			inserted = append(inserted, insertion{element, last})
+}
+
+// matchTexts matches the unchanged elements. If it matters which of several equal ones is which, they must keep their positions.
+func (l list) matchTexts() (ok bool) {
+	text := func(n *node) string { return n.text }
+	before := positionsBy(l.old, text)
+	for text, now := range positionsBy(l.changed, text) {
+		was := before[text]
+		if was == nil {
 			continue
 		}
-		n, _ := slices.BinarySearch(candidates, last+1)
-		if n == len(candidates) {
-			return nil, false
+		hasNewTwin := len(now) > len(was) && l.extras[was[0]] != nil
+		now = now[:min(len(now), len(was))]
+		if (hasNewTwin || !l.areInterchangeable(was)) && !slices.Equal(now, was) {
+			return false
 		}
-		last, positions[element.text] = candidates[n], candidates[n+1:]
-		origins[j], stays[last] = last, true
-	}
-	last = -1
-	for i, old := range l.old {
-		if stays[i] {
-			last = i
-		} else if l.extras[i] != nil && slices.ContainsFunc(inserted, func(n insertion) bool { return n.after == last || resembles(old, n.node) }) {
-			return nil, false
+		for n, j := range now {
+			l.origins[j] = was[n]
 		}
 	}
-	return origins, true
+	return true
 }
 
 // areInterchangeable reports whether elements with the same old text also have the same extras.
@@ -159,28 +140,36 @@ func (l list) areInterchangeable(positions []int) bool {
 	})
 }
 
-// resembles reports whether one value can be an edit of the other: they differ in one member, or in at most half of them.
-func resembles(a, b *node) bool {
-	n := max(len(a.children), len(b.children))
-	return a.text[0] == b.text[0] && n-common(a, b) <= max(1, n/2)
-}
-
-// common returns the number of equal members.
-func common(a, b *node) (n int) {
-	var others map[string]*node // needed only if the names are in different positions
-	for i, child := range a.children {
-		var other *node
-		if i < len(b.children) && b.children[i].name == child.name {
-			other = b.children[i]
-		} else {
-			if others == nil {
-				others = b.byName()
+// isClear reports whether no new element can be an edit of a missing one that has extras. In a queue, elements leave at one end,
+// and elements with other identities arrive at the other end.
+func (l list) isClear(idName string) bool {
+	var kept, added, lost []int // the old, new and old positions
+	stays, addedIDs := make([]bool, len(l.old)), make(map[string]bool)
+	first, last := -1, -1 // the new positions of the kept elements
+	for j, i := range l.origins {
+		if i >= 0 {
+			if first < 0 {
+				first = j
 			}
-			other = others[child.name]
-		}
-		if other != nil && other.text == child.text {
-			n++
+			kept, stays[i], last = append(kept, i), true, j
+		} else if l.changed[j].text != "null" {
+			added, addedIDs[l.changed[j].identity(idName)] = append(added, j), true
 		}
 	}
-	return n
+	for i, x := range l.extras {
+		if x != nil && !stays[i] {
+			lost = append(lost, i)
+		}
+	}
+	if lost == nil || added == nil {
+		return true
+	}
+	mayBeEdited := func(i int) bool {
+		id := l.old[i].identity(idName)
+		return id == "" || addedIDs[id]
+	}
+	if kept == nil || !slices.IsSorted(kept) || slices.ContainsFunc(lost, mayBeEdited) {
+		return false
+	}
+	return slices.Max(lost) < kept[0] && added[0] > last || lost[0] > slices.Max(kept) && slices.Max(added) < first
 }

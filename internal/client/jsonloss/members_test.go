@@ -87,13 +87,24 @@ func TestUnknownMembersStayWithTheirObject(t *testing.T) {
 		"clear":           {lines(a, b), func(c *cart) { c.Lines = c.Lines[:0] }, `{}`},
 		"sort known ones": {`{"Lines":[{"SKU":"e","N":5},` + added + `],"x":1}`, func(c *cart) { slices.Reverse(c.Lines) }, `{"Lines":[` + added + `,{"SKU":"e","N":5}],"x":1}`},
 
-		"sort":              {lines(a, b), func(c *cart) { slices.Reverse(c.Lines) }, refused},
-		"sort and renumber": {lines(a, b), func(c *cart) { c.Lines = []line{{"b", 1}, {"a", 2}} }, refused},
-		"edit and move":     {lines(a, b), func(c *cart) { c.Lines = []line{{"b", 2}, {"a", 9}} }, refused},
-		"edit and prepend":  {lines(a), func(c *cart) { c.Lines = []line{{"d", 1}, {"a", 9}} }, refused},
-		"replace":           {lines(a, b), func(c *cart) { c.Lines[0] = d }, refused},
-		"delete one twin":   {lines(a, `{"SKU":"a","N":1,"x":2}`), func(c *cart) { c.Lines = c.Lines[1:] }, refused},
-		"to another list":   {lines(a, b), func(c *cart) { c.Saved, c.Lines = c.Lines[:1], c.Lines[1:] }, refused},
+		"sort":              {lines(a, b), func(c *cart) { slices.Reverse(c.Lines) }, lines(b, a)},
+		"sort and renumber": {lines(a, b), func(c *cart) { c.Lines = []line{{"b", 1}, {"a", 2}} }, lines(`{"SKU":"b","N":1,"x":2}`, `{"SKU":"a","N":2,"x":1}`)},
+		"edit and delete":   {lines(a, b), func(c *cart) { c.Lines = []line{{"b", 1}} }, lines(`{"SKU":"b","N":1,"x":2}`)},
+		"edit and prepend":  {lines(a), func(c *cart) { c.Lines = []line{d, {"a", 4}} }, lines(added, `{"SKU":"a","N":4,"x":1}`)},
+		"newest first":      {lines(a, b), func(c *cart) { c.Lines = []line{d, c.Lines[0]} }, lines(added, a)},
+		"append a twin":     {lines(a), func(c *cart) { c.Lines = append(c.Lines, c.Lines[0]) }, lines(a, `{"SKU":"a","N":1}`)},
+
+		"replace":          {lines(a, b), func(c *cart) { c.Lines[0].SKU = "d" }, refused},
+		"replace the last": {lines(a, b), func(c *cart) { c.Lines[1].SKU = "d" }, refused},
+		"replace all":      {lines(a), func(c *cart) { c.Lines = []line{{"d", 1}} }, refused},
+		"rename and sort":  {lines(a, b, c), func(c *cart) { c.Lines = []line{{"b", 2}, {"bb", 1}, {"c", 3}} }, refused},
+		"identity twice":   {lines(a, b), func(c *cart) { c.Lines = []line{{"b", 2}, {"a", 5}, {"a", 6}} }, refused},
+		"queue of twins":   {lines(a, b, `{"SKU":"a","N":1,"x":2}`), func(c *cart) { c.Lines = append(c.Lines[1:], line{"a", 1}) }, refused},
+		"swapped entries":  {`{"ByShop":{"a":` + a + `,"b":` + b + `}}`, func(c *cart) { c.ByShop["a"], c.ByShop["b"] = c.ByShop["b"], c.ByShop["a"] }, refused},
+		"rotated objects":  {`{"Main":` + a + `,"ByShop":{"b":` + b + `}}`, func(c *cart) { c.ByShop["b"], c.Main = *c.Main, &d }, refused},
+		"assigned object":  {`{"Main":` + a + `}`, func(c *cart) { c.Main = &d }, `{"Main":{"SKU":"d","N":4,"x":1}}`},
+		"delete one twin":  {lines(a, `{"SKU":"a","N":1,"x":2}`), func(c *cart) { c.Lines = c.Lines[1:] }, refused},
+		"to another list":  {lines(a, b), func(c *cart) { c.Saved, c.Lines = c.Lines[:1], c.Lines[1:] }, refused},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := update(t, test.stored, test.change)
@@ -101,6 +112,34 @@ func TestUnknownMembersStayWithTheirObject(t *testing.T) {
 			require.Equal(t, test.want == refused, err == errCannotKeep, err)
 		})
 	}
+}
+
+func TestElementIsKnownByItsIDOrItsFirstString(t *testing.T) {
+	type task struct {
+		Title string
+		ID    int `json:"Id,omitempty"`
+		Size  struct{ N int }
+	}
+	got, err := update(t, `[{"Title":"a","Id":1,"Size":{"N":1,"x":1}},{"Title":"b","Id":2,"Size":{"N":1,"x":2}}]`, func(l *[]task) {
+		*l = (*l)[1:]
+		(*l)[0].Title = "a"
+	})
+	require.NoError(t, err)
+	require.Equal(t, `[{"Title":"a","Id":2,"Size":{"N":1,"x":2}}]`, got)
+
+	_, err = update(t, `[{"Title":"a","x":1}]`, func(l *[]task) { (*l)[0].Size.N++ })
+	require.Equal(t, errCannotKeep, err, "the title does not replace an omitted ID")
+
+	type counted struct {
+		N   int
+		SKU string
+	}
+	_, err = update(t, `[{"N":1,"SKU":"pen","x":1}]`, func(l *[]counted) { (*l)[0].SKU = "ink" })
+	require.Equal(t, errCannotKeep, err, "a quantity is no identity")
+
+	got, err = update(t, `{"Day":{"N":1,"x":1},"All":{"N":2,"x":2}}`, func(v *struct{ Day, All struct{ N int } }) { v.Day.N, v.All.N = 2, 3 })
+	require.NoError(t, err, "a counter that reaches the old value of another has not moved")
+	require.Equal(t, `{"Day":{"N":2,"x":1},"All":{"N":3,"x":2}}`, got)
 }
 
 func TestMissingMembersAreThoseThatTheTypeAlwaysWrites(t *testing.T) {

@@ -13,6 +13,8 @@ type shape struct {
 	kind       reflect.Kind
 	hasMethods bool // so only trying can show which members the type reads
 
+	readsItself, writesItself bool
+
 	element *shape // of a map, slice or array, or of the fallback of a struct
 	length  int    // of an array
 
@@ -74,11 +76,12 @@ func (c shapeCompiler) shape(t reflect.Type) *shape {
 	}
 	s := new(shape)
 	c[t] = s
-	s.hasMethods = hasMethods(t)
+	s.readsItself, s.writesItself = unmarshalsItself(reflect.PointerTo(t)), marshalsItself(reflect.PointerTo(t))
+	s.hasMethods = s.readsItself || s.writesItself
 	switch kind := t.Kind(); {
 	case kind == reflect.Interface:
 		s.hasInterface = true
-	case marshalsItself(reflect.PointerTo(t)):
+	case s.writesItself:
 		s.hasInterface = reflect.PointerTo(t).Implements(reflect.TypeFor[jsonv2.UnmarshalerFrom]()) // that method passes the options on
 	case kind == reflect.Struct:
 		s.kind, s.hasStruct = kind, true

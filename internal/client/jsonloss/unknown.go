@@ -1,6 +1,7 @@
 package jsonloss
 
 import (
+	"cmp"
 	jsonv2 "encoding/json/v2"
 	"errors"
 	"reflect"
@@ -13,7 +14,7 @@ import (
 // the same name. For elements, see lists.go.
 
 var errCannotKeep = errors.New("the stored JSON has members that the type does not know, and the change hides where they belong, " +
-	"as if it moves the elements of a list: add their fields to the type")
+	"as if it replaces an element of a list: add their fields to the type")
 
 // KeepUnknown returns `changed` with the members of `stored` that t does not know. `stored` must have been decoded into t without
 // an error, and `changed` must be the encoding of a t.
@@ -38,7 +39,7 @@ func KeepUnknown(t reflect.Type, stored, changed string) (string, error) {
 	if x == nil {
 		return changed, nil
 	}
-	var m merger
+	m := merger{removed: make(map[string]bool), origins: make(map[*node]*node)}
 	merged := m.merge(x, changedTree)
 	if m.failed || m.hasMoved(oldTree, changedTree) {
 		return "", errCannotKeep
@@ -91,7 +92,8 @@ func (c *cursor) mayHaveUnknown(s *shape) bool {
 type extras struct {
 	stored, old *node // old is nil if the type omits the value
 	name        string
-	isStruct    bool // the type has the value itself and no pointer to it, so a change cannot remove it
+	idName      string // see idNameOf
+	isStruct    bool   // the type has the value itself and no pointer to it, so a change cannot remove it
 
 	unknown []*node   // members, or the elements beyond the length of an array
 	guessed bool      // see finder.guesses
@@ -137,11 +139,15 @@ func (f *finder) find(s *shape, stored, old *node) *extras {
 		if y := f.find(inner, child, seen[name]); y != nil {
 			y.name, y.isStruct = name, isStruct
 			x.inner = append(x.inner, y)
+			if s.hasMethods && stored.isArray() && child.identity(y.idName) != y.old.identity(y.idName) {
+				x.old = nil // the type has changed the order of the list
+			}
 		}
 	}
 	if x.unknown == nil && x.inner == nil {
 		return nil
 	}
+	x.idName = idNameOf(s, old)
 	return x
 }
 
@@ -196,8 +202,10 @@ func (n *node) without(dropped map[*node]bool) string {
 
 // A merger copies extras into the changed text.
 type merger struct {
-	failed  bool
-	removed map[string]bool // the old texts of the values with extras that the change has removed
+	failed bool
+	// removed has the old texts of the values with extras that have left their place. It is true for those with an identity.
+	removed map[string]bool
+	origins map[*node]*node // the old element for a changed one
 }
 
 func (m *merger) merge(x *extras, changed *node) string {
@@ -215,6 +223,9 @@ func (m *merger) merge(x *extras, changed *node) string {
 }
 
 func (m *merger) mergeObject(x *extras, changed *node) string {
+	if id := x.old.identity(x.idName); id != "" && id != changed.identity(x.idName) {
+		m.removed[x.old.text] = true // this is an edit, unless the old object appears elsewhere
+	}
 	inner, names := make(map[string]*extras), changed.byName()
 	for _, y := range x.inner {
 		m.failed = m.failed || inner[y.name] != nil // the stored object has a name twice
@@ -246,26 +257,25 @@ func (m *merger) mergeObject(x *extras, changed *node) string {
 }
 
 func (m *merger) remove(x *extras) {
-	if m.removed == nil {
-		m.removed = make(map[string]bool)
-	}
 	if x.old != nil {
-		m.removed[x.old.text] = true
+		m.removed[x.old.text] = x.old.identity(x.idName) != ""
 	}
 	for _, y := range x.inner {
 		m.remove(y)
 	}
 }
 
-// hasMoved reports whether a removed value appears in a new place, as under another key or in another list.
+// hasMoved reports whether a removed value appears in a new place, as under another key or in another list. Without an
+// identity, it does not count in the place of another value, which an edit may have made equal to it.
 func (m *merger) hasMoved(old, changed *node) bool {
-	if m.removed == nil || len(changed.children) == 0 || old != nil && old.text == changed.text {
+	old = cmp.Or(m.origins[changed], old)
+	if len(m.removed) == 0 || len(changed.children) == 0 || old != nil && old.text == changed.text {
 		return false
 	}
 	if old != nil && old.text[0] != changed.text[0] {
 		old = nil
 	}
-	if old == nil && m.removed[changed.text] {
+	if hasIdentity, isRemoved := m.removed[changed.text]; isRemoved && (old == nil || hasIdentity) {
 		return true
 	}
 	before, key := old.byName(), func(n *node) string { return n.name }

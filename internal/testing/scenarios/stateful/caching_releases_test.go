@@ -122,7 +122,7 @@ func TestUpdateWritesNothingIfItWouldLoseStoredData(t *testing.T) {
 		for _, stored := range []string{`[{"SKU":"tea","Gift":true},{"SKU":"cake"}]`, "[{\"SKU\":\"th\xe9\"},{\"SKU\":\"cake\"}]"} {
 			require.NoError(c.T, c.Client.Set(c.Context(), "cart", stored, 0).Err())
 			_, err := slotmesh.Update(c.Context(), c.Client, &batch.JSONCodec[[]line]{}, "cart", 0, func(l []line, _ bool) ([]line, error) {
-				return []line{l[1], l[0]}, nil
+				return []line{{"coffee"}, l[1]}, nil
 			})
 			require.Error(c.T, err)
 			require.Equal(c.T, slotmesh.NotExecuted, slotmesh.OutcomeOf(err))
