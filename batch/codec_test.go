@@ -1,6 +1,7 @@
 package batch_test
 
 import (
+	"database/sql/driver"
 	"encoding/json"
 	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
@@ -195,10 +196,51 @@ func TestJSONCodecRefusesToRoundAStoredInteger(t *testing.T) {
 }
 
 func TestJSONCodecRefusesStoredTextThatIsNotUTF8(t *testing.T) {
-	for _, stored := range []string{"{\"Name\":\"s3cr3t\xe9\"}", "{\"Other\":\"\xe9\"}", `{"Name":"\ud800"}`} {
+	for _, stored := range []string{"{\"Name\":\"s3cr3t\xe9\"}", "{\"Other\":\"\xe9\",\"Name\":\"\ufffd\xe9\"}", `{"Name":"\ud800"}`} {
 		err := batch.JSONCodec[named]{}.Decode(stored, new(named))
 		require.Error(t, err, stored)
 		require.NotContains(t, err.Error(), "s3cr3t")
+	}
+}
+
+func TestJSONCodecKeepsInvalidTextThatJSONDoesNotReplace(t *testing.T) {
+	type response struct {
+		Name string
+		Body json.RawMessage
+	}
+	var codec batch.JSONCodec[response]
+	for _, body := range []string{`"cut \ud83d"`, "\"caf\xe9\""} {
+		want, stored := response{"\ufffd", json.RawMessage(body)}, "{\"Name\":\"\ufffd\",\"Body\":"+body+"}"
+		text, err := codec.Encode(want)
+		require.NoError(t, err)
+		require.Equal(t, stored, text)
+		var got response
+		require.NoError(t, codec.Decode(stored, &got))
+		require.Equal(t, want, got)
+		require.NoError(t, batch.JSONCodec[named]{}.Decode(stored, new(named)), "the type skips the body")
+		require.ErrorContains(t, encodeErr(response{"\xe9", want.Body}), "not valid UTF-8")
+	}
+}
+
+// A logEntry has a method only for encoding.
+type logEntry struct{ Meta map[string]any }
+
+func (e logEntry) MarshalJSON() ([]byte, error) { return json.Marshal(map[string]any{"Meta": e.Meta}) }
+
+func TestJSONCodecRoundsNoIntegerInAnyKindOfInterface(t *testing.T) {
+	type row struct {
+		ID     int64
+		Entry  logEntry
+		Values []driver.Value
+	}
+	for stored, isRounded := range map[string]bool{
+		`{"Entry":{"Meta":{"id":9007199254740993}}}`: true,
+		`{"Values":[1, 9007199254740993]}`:           true,
+		`{"Values":[{"id":9007199254740993}]}`:       true,
+		`{"ID":9007199254740993,"Values":[9007199254740992,"9007199254740993",{"a":[null]}],"x":9007199254740993}`: false,
+	} {
+		err := batch.JSONCodec[row]{}.Decode(stored, new(row))
+		require.Equal(t, isRounded, err != nil, "%s: %v", stored, err)
 	}
 }
 

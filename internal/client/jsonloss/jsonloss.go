@@ -33,14 +33,19 @@ var (
 // options give the bytes of package encoding/json, but do not replace invalid UTF-8 with U+FFFD.
 var options = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false))
 
+// withoutRawJSON hides the results of MarshalJSON, as of a json.RawMessage. Package json copies them with their invalid text.
+var withoutRawJSON = jsonv2.WithMarshalers(jsonv2.MarshalFunc(func(json.Marshaler) ([]byte, error) { return []byte(`""`), nil }))
+
 // Marshal is json.Marshal, but returns an [*Error] if the value behind the pointer would not come back.
 func Marshal(pointer any) (string, error) {
 	data, err := jsonv2.Marshal(pointer, options)
 	if err != nil {
-		if _, err := json.Marshal(pointer); err != nil { // the error for invalid UTF-8 is not exported
+		if data, err = json.Marshal(pointer); err != nil { // the error for invalid UTF-8 is not exported
 			return "", err
 		}
-		return "", errBinaryString
+		if _, err := jsonv2.Marshal(pointer, options, withoutRawJSON); err != nil {
+			return "", errBinaryString
+		}
 	}
 	if err := typed.find(reflect.ValueOf(pointer).Elem()); err != nil { // the encoder has proved that there is no cycle
 		return "", err

@@ -22,7 +22,7 @@ func FindMissing(t reflect.Type) func(text string) error {
 
 // findMissing returns a missing member of the next value, or else moves behind that value.
 func (c *cursor) findMissing(s *shape) *member {
-	if s == nil || !s.hasStruct {
+	if s == nil || !s.hasStruct || s.writesItself {
 		c.skip()
 		return nil
 	}

@@ -9,11 +9,11 @@ import (
 
 // A shape describes the JSON text of a type. A pointer has the shape of its target.
 type shape struct {
-	// kind is Struct, Map, Slice or Array. It is Invalid for a type without members, and for one that encodes itself.
+	// kind is Struct, Map, Slice or Array. It is Invalid for a type without members, and for one that both reads and writes itself.
 	kind       reflect.Kind
 	hasMethods bool // so only trying can show which members the type reads
 
-	readsItself, writesItself bool
+	readsItself, writesItself, isInterface bool
 
 	element *shape // of a map, slice or array, or of the fallback of a struct
 	length  int    // of an array
@@ -23,7 +23,7 @@ type shape struct {
 	hasFallback bool
 
 	// These also cover all that the type contains.
-	hasInterface, hasStruct bool
+	hasInterface, hasNamedInterface, hasStruct bool
 }
 
 // A member is a field that JSON reads and writes.
@@ -59,7 +59,8 @@ func (s *shape) inherit(inner *shape) (changed bool) {
 	if inner == nil {
 		return false
 	}
-	changed = inner.hasInterface && !s.hasInterface || inner.hasStruct && !s.hasStruct
+	changed = inner.hasInterface && !s.hasInterface || inner.hasNamedInterface && !s.hasNamedInterface || inner.hasStruct && !s.hasStruct
+	s.hasNamedInterface = s.hasNamedInterface || inner.hasNamedInterface
 	s.hasInterface, s.hasStruct = s.hasInterface || inner.hasInterface, s.hasStruct || inner.hasStruct
 	return changed
 }
@@ -80,8 +81,8 @@ func (c shapeCompiler) shape(t reflect.Type) *shape {
 	s.hasMethods = s.readsItself || s.writesItself
 	switch kind := t.Kind(); {
 	case kind == reflect.Interface:
-		s.hasInterface = true
-	case s.writesItself:
+		s.isInterface, s.hasInterface, s.hasNamedInterface = true, true, t.Name() != ""
+	case s.readsItself && s.writesItself:
 		s.hasInterface = reflect.PointerTo(t).Implements(reflect.TypeFor[jsonv2.UnmarshalerFrom]()) // that method passes the options on
 	case kind == reflect.Struct:
 		s.kind, s.hasStruct = kind, true

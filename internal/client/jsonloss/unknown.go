@@ -2,7 +2,7 @@ package jsonloss
 
 import (
 	"cmp"
-	jsonv2 "encoding/json/v2"
+	"encoding/json"
 	"errors"
 	"reflect"
 	"slices"
@@ -57,7 +57,7 @@ func recode(t reflect.Type, text string) (string, error) {
 	if err := Unmarshal(text, pointer); err != nil {
 		return "", err
 	}
-	data, err := jsonv2.Marshal(pointer, options)
+	data, err := json.Marshal(pointer)
 	return string(data), err
 }
 
