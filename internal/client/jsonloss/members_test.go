@@ -2,6 +2,8 @@ package jsonloss
 
 import (
 	"encoding/json"
+	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -140,6 +142,78 @@ func TestElementIsKnownByItsIDOrItsFirstString(t *testing.T) {
 	got, err = update(t, `{"Day":{"N":1,"x":1},"All":{"N":2,"x":2}}`, func(v *struct{ Day, All struct{ N int } }) { v.Day.N, v.All.N = 2, 3 })
 	require.NoError(t, err, "a counter that reaches the old value of another has not moved")
 	require.Equal(t, `{"Day":{"N":2,"x":1},"All":{"N":3,"x":2}}`, got)
+}
+
+type (
+	// leases do not write the entries that have run out.
+	leases struct{ left map[string]int }
+	// A set writes its members in the order of a map.
+	set map[string]bool
+	// scores also read an earlier format, which was only the map.
+	scores struct{ ByUser map[string]int }
+)
+
+func (l *leases) UnmarshalJSON(data []byte) error { return json.Unmarshal(data, &l.left) }
+
+func (l leases) MarshalJSON() ([]byte, error) {
+	live := maps.Clone(l.left)
+	maps.DeleteFunc(live, func(_ string, left int) bool { return left == 0 })
+	return json.Marshal(live)
+}
+
+func (s set) MarshalJSON() ([]byte, error) { return json.Marshal(slices.Collect(maps.Keys(s))) }
+
+func (s *set) UnmarshalJSON(data []byte) error {
+	var members []string
+	err := json.Unmarshal(data, &members)
+	*s = make(set)
+	for _, m := range members {
+		(*s)[m] = true
+	}
+	return err
+}
+
+var scoreDecodes int
+
+func (s *scores) UnmarshalJSON(data []byte) error {
+	scoreDecodes++
+	type plain scores
+	if err := json.Unmarshal(data, (*plain)(s)); err != nil || s.ByUser != nil {
+		return err
+	}
+	return json.Unmarshal(data, &s.ByUser)
+}
+
+func TestEntriesThatATypeDropsStayDropped(t *testing.T) {
+	got, err := update(t, `{"L":{"a":0,"b":0,"c":1},"x":1}`, func(v *struct{ L leases }) { delete(v.L.left, "a") })
+	require.NoError(t, err)
+	require.Equal(t, `{"L":{"c":1},"x":1}`, got)
+}
+
+func TestOrderOfASetIsNoChange(t *testing.T) {
+	type post struct {
+		Tags  set
+		Owner person
+	}
+	for range 20 {
+		got, err := update(t, `{"Tags":["a","b","c","d","e","f","g","h","i"],"Owner":{"Name":"a","x":1},"y":1}`, func(*post) {})
+		require.NoError(t, err)
+		require.Contains(t, got, `"Owner":{"Name":"a","x":1},"y":1}`)
+	}
+}
+
+func TestEarlierFormatIsDecodedFewTimes(t *testing.T) {
+	byUser := make(map[string]int)
+	for i := range 100 {
+		byUser[fmt.Sprint("user", i)] = i
+	}
+	stored, err := Marshal(&byUser)
+	require.NoError(t, err)
+	scoreDecodes = 0
+	got, err := update(t, stored, func(*scores) {})
+	require.NoError(t, err)
+	require.Equal(t, `{"ByUser":`+stored+`}`, got)
+	require.Less(t, scoreDecodes, 10)
 }
 
 func TestMissingMembersAreThoseThatTheTypeAlwaysWrites(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -45,7 +47,7 @@ func KeepUnknown(t reflect.Type, stored, changed string) (string, error) {
 		return "", errCannotKeep
 	}
 	want, _ := recode(t, changed)
-	if got, _ := recode(t, merged); got != want { // the copied members must not undo the change
+	if got, _ := recode(t, merged); !isSame(got, want) { // the copied members must not undo the change
 		return "", errCannotKeep
 	}
 	return merged, nil
@@ -59,6 +61,23 @@ func recode(t reflect.Type, text string) (string, error) {
 	}
 	data, err := json.Marshal(pointer)
 	return string(data), err
+}
+
+// isSame compares two encodings without regard to order, because a type can write a set in the order of a map.
+func isSame(a, b string) bool {
+	return a == b || len(a) == len(b) && parse(a).sorted() == parse(b).sorted()
+}
+
+func (n *node) sorted() string {
+	if len(n.children) == 0 {
+		return n.text
+	}
+	var parts []string
+	for _, child := range n.children {
+		parts = append(parts, child.label+child.sorted())
+	}
+	slices.Sort(parts)
+	return n.with(parts)
 }
 
 // mayHaveUnknown is the short way for the usual value. If it returns false, it has moved behind the next value.
@@ -161,30 +180,89 @@ func nameIn(object *node, name string) string {
 
 // checkGuesses reports whether some guesses are wrong, because t sees something else without these members.
 func (f *finder) checkGuesses(t reflect.Type, stored *node, old string) bool {
-	// Members with one name are tried together, so that a long list needs no attempt for each element.
-	byName := make(map[string][]*node)
-	for _, guess := range f.guesses {
-		byName[guess.name] = append(byName[guess.name], guess)
-	}
-	areRead := func(members []*node) bool {
-		dropped := make(map[*node]bool)
-		for _, m := range members {
-			dropped[m] = true
-		}
-		text, err := recode(t, stored.without(dropped))
-		return err != nil || text != old
-	}
-	if f.guesses == nil || !areRead(f.guesses) {
+	if f.guesses == nil {
 		return false
 	}
-	for _, members := range byName {
-		if areRead(members) {
-			for _, m := range members {
-				f.known[m] = true
+	// A member that becomes the key of a map is read, even if the type does not write it back. One attempt finds all of these.
+	if keys := mapKeys(t, stored.text); len(keys) > 0 {
+		if others := mapKeys(t, stored.without(setOf(f.guesses))); others != nil {
+			for _, guess := range f.guesses {
+				if keys[guess.name] > others[guess.name] {
+					f.known[guess] = true
+				}
 			}
 		}
 	}
-	return true
+	areRead := func(members []*node) bool {
+		text, err := recode(t, stored.without(setOf(members)))
+		return err != nil || !isSame(text, old)
+	}
+	rest := slices.DeleteFunc(f.guesses, func(guess *node) bool { return f.known[guess] })
+	if len(rest) > 0 && areRead(rest) {
+		// Members with one name are tried together, so that a long list needs no attempt for each element.
+		byName := make(map[string][]*node)
+		for _, guess := range rest {
+			byName[guess.name] = append(byName[guess.name], guess)
+		}
+		for _, members := range byName {
+			if areRead(members) {
+				maps.Copy(f.known, setOf(members))
+			}
+		}
+	}
+	return len(f.known) > 0
+}
+
+func setOf(nodes []*node) map[*node]bool {
+	set := make(map[*node]bool, len(nodes))
+	for _, n := range nodes {
+		set[n] = true
+	}
+	return set
+}
+
+// mapKeys counts the keys of all maps in the value that t makes of a text. It returns nil if t cannot read the text.
+func mapKeys(t reflect.Type, text string) map[string]int {
+	pointer := reflect.New(t)
+	if Unmarshal(text, pointer.Interface()) != nil {
+		return nil
+	}
+	type reference struct {
+		reflect.Type
+		address uintptr
+	}
+	counts, seen := make(map[string]int), make(map[reference]bool)
+	var visit func(reflect.Value)
+	visit = func(v reflect.Value) {
+		if kind := v.Kind(); kind == reflect.Pointer || kind == reflect.Map || kind == reflect.Slice { // a method can build a cycle
+			r := reference{v.Type(), v.Pointer()}
+			if seen[r] {
+				return
+			}
+			seen[r] = true
+		}
+		switch v.Kind() {
+		case reflect.Pointer, reflect.Interface:
+			if v.CanInterface() { // an unexported one can lead to what other goroutines change, such as a registry
+				visit(v.Elem())
+			}
+		case reflect.Struct:
+			for i := range v.NumField() {
+				visit(v.Field(i))
+			}
+		case reflect.Slice, reflect.Array:
+			for i := range v.Len() {
+				visit(v.Index(i))
+			}
+		case reflect.Map:
+			for key, value := range v.Seq2() {
+				counts[fmt.Sprint(key)]++
+				visit(value)
+			}
+		}
+	}
+	visit(pointer)
+	return counts
 }
 
 func (n *node) without(dropped map[*node]bool) string {
