@@ -59,10 +59,22 @@ type (
 		time.Time
 		IsSet bool
 	}
+	// nullTime replaces the method that encodes.
+	nullTime struct {
+		time.Time
+		Valid bool
+	}
 	guard struct{ sync.RWMutex }
 )
 
 func (*opaque) ProtoReflect() {}
+
+func (n nullTime) MarshalJSON() ([]byte, error) {
+	if !n.Valid {
+		return []byte("null"), nil
+	}
+	return n.Time.MarshalJSON()
+}
 
 func (a amount) MarshalJSONTo(e *jsontext.Encoder) error { return e.WriteToken(jsontext.Int(a.cents)) }
 
@@ -171,6 +183,7 @@ func TestJSONCodecAcceptsWhatJSONKeeps(t *testing.T) {
 		encodeErr(tagged{Name: "a", loaded: true}), encodeErr(&opaque{sizeCache: 1}), encodeErr([]amount{{350}}), encodeErr(map[email]email{{"a"}: {"b"}}),
 		encodeErr(time.Now()), encodeErr(netip.IPv6Loopback()), encodeErr([]big.Int{*big.NewInt(1 << 60)}), encodeErr(json.RawMessage(`"\ufffd"`)),
 		encodeErr(event{Time: time.Now()}), encodeErr(optionalTime{time.Now(), true}),
+		encodeErr(nullTime{Time: time.Now()}), encodeErr(struct{ nullTime }{nullTime{Time: time.Now()}}), encodeErr(event{Time: time.Time{}.Local()}),
 	} {
 		require.NoError(t, err, "case %d", i)
 	}

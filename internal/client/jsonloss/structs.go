@@ -147,7 +147,7 @@ func checkSiblingsOfMarshaler(t reflect.Type) check {
 	return func(v reflect.Value) error {
 		decoded, ok := roundTrip(v)
 		for _, f := range fields {
-			if ok && f.hasDataIn(v) && !f.hasDataIn(decoded) {
+			if ok && f.hasDataIn(v) && !f.hasDataIn(decoded) && f.isBesideEncoder(v) {
 				return f.dropped("is left out, because an embedded field has a method that encodes it: give that field a name")
 			}
 		}
@@ -181,6 +181,21 @@ func fieldsBesideMarshaler(t reflect.Type, index []int, outer []reflect.Type) (f
 		return nil
 	}
 	return fields
+}
+
+// isBesideEncoder reports whether the text of `outer` is that of a field which is embedded beside f. Otherwise `outer` has a
+// method of its own, which has chosen to leave f out.
+func (f field) isBesideEncoder(outer reflect.Value) bool {
+	copied := reflect.New(outer.Type()).Elem()
+	copied.Set(outer)
+	owner, text := reflect.Indirect(copied.FieldByIndex(f.Index[:len(f.Index)-1])), string(marshal(outer))
+	for sibling, v := range owner.Fields() {
+		// NewAt gives access to a field whose type is not exported.
+		if sibling.Anonymous && sibling.Name != f.Name && isSame(text, string(marshal(reflect.NewAt(v.Type(), v.Addr().UnsafePointer())))) {
+			return true
+		}
+	}
+	return false
 }
 
 func (f field) hasDataIn(outer reflect.Value) bool {
