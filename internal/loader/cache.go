@@ -164,6 +164,10 @@ type Result struct {
 	loaded bool // the answer comes from a query of this Cache
 }
 
+// A Decode takes the value for a position of a call. If isLoaded is true, the value comes from a query of this Cache, so
+// another query would not give a better one.
+type Decode func(position int, value string, isLoaded bool) error
+
 // A Cache reads keys, and loads those that are missing. It is safe for concurrent use.
 type Cache struct {
 	client     Client
@@ -203,7 +207,7 @@ func New(client Client, group *Group, opts Options) *Cache {
 // a cached value, Get loads the key again. The keys for which `shared` is true stand for no key in Redis: they are only loaded.
 //
 // A Refresher needs the second result.
-func (c *Cache) Get(ctx context.Context, keys []string, shared []bool, source Source, decode func(position int, value string) error) ([]Result, Hits) {
+func (c *Cache) Get(ctx context.Context, keys []string, shared []bool, source Source, decode Decode) ([]Result, Hits) {
 	followed, aliases := c.followKeys(ctx)
 	call, all := c.newCall(ctx, keys, source, aliases)
 	cached, uncached := all, []int(nil)
@@ -338,13 +342,13 @@ func (c *call) read(ctx context.Context, at []int) (missing []int) {
 
 // decode passes the values to the caller's function. It returns the positions of the cached values that this rejects.
 // A loaded value that it rejects is an error.
-func (c *call) decode(at []int, decode func(int, string) error) (bad []int) {
+func (c *call) decode(at []int, decode Decode) (bad []int) {
 	for _, i := range at {
 		r := &c.results[i]
 		if !r.Found || r.Unencoded != nil {
 			continue
 		}
-		switch err := decode(i, r.Value); {
+		switch err := decode(i, r.Value, r.loaded); {
 		case err != nil && r.loaded:
 			*r = Result{Err: fmt.Errorf("decode value: %w", err), CacheErr: r.CacheErr}
 		case err != nil:

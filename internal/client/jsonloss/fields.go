@@ -84,7 +84,7 @@ func newField(outer field, declared reflect.StructField) field {
 	}
 	name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 	if strings.ContainsAny(name, "\\'\"`") { // JSON takes the identifier with which such a name begins
-		name = name[:strings.IndexFunc(name, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsNumber(r) })]
+		name = identifier(name)
 		if strings.IndexFunc(name, unicode.IsNumber) == 0 {
 			name = ""
 		}
@@ -92,8 +92,16 @@ func newField(outer field, declared reflect.StructField) field {
 	if name != "" {
 		f.jsonName, f.isNamed = name, true
 	}
-	f.options = strings.Split(options, ",")
+	for option := range strings.SplitSeq(options, ",") {
+		value := strings.TrimPrefix(option, "case:")
+		f.options = append(f.options, option[:len(option)-len(value)]+identifier(value))
+	}
 	return f
+}
+
+// identifier returns the letters, digits and underscores with which a part of a tag begins. JSON ignores the rest.
+func identifier(part string) string {
+	return strings.TrimSuffix(part, strings.TrimLeftFunc(part, func(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsNumber(r) }))
 }
 
 func canBeFallback(t reflect.Type) bool {

@@ -54,7 +54,7 @@ func (g *generator) structType(depth int) reflect.Type {
 		case isTagged && (isStruct || target.Kind() == reflect.Map) && g.IntN(2) == 0:
 			f.Tag = `json:",embed"`
 		case isTagged:
-			f.Tag = reflect.StructTag(fmt.Sprintf("json:%q", pick(g, "", "", "A", "a", "B'", "'", "-,", "<")+pick(g, "", ",omitempty", ",omitzero", ",case:strict")))
+			f.Tag = reflect.StructTag(fmt.Sprintf("json:%q", pick(g, "", "", "A", "a", "B'", "'", "-,", "<")+pick(g, "", ",omitempty", ",omitzero", ",omitempty ", ", omitzero", ",case:strict")))
 		}
 		fields = append(fields, f)
 	}

@@ -248,3 +248,11 @@ func TestMissingMembersAreThoseThatTheTypeAlwaysWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestNullIsMissingWhereTheTypeNeverWritesIt(t *testing.T) {
+	findMissing := FindMissing(reflect.TypeFor[cart]())
+	for _, text := range []string{`null`, `{"Total":null}`, `{"x":1,"Total": null}`, `{"Lines":[null]}`, `{"Main":{"SKU":"a","N":null}}`} {
+		require.Equal(t, errNull, findMissing(text), text)
+	}
+	require.NoError(t, findMissing(`{"Main":null,"Lines":null,"ByShop":null,"Extra":null,"x":null}`))
+}

@@ -1,32 +1,36 @@
 package jsonloss
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 )
 
-// FindMissing returns a function that fails for a text that lacks a member which t always writes, at any depth. Decoding would
-// give that field its zero value. The text must have been decoded into t without an error.
+// FindMissing returns a function that fails for a text that lacks a member which t always writes, at any depth, or has a null
+// where t never writes one. Decoding would give the zero value there. The text must have been decoded into t without an error.
 func FindMissing(t reflect.Type) func(text string) error {
-	s := shapeOf(t)
+	s, neverNull := shapeOf(t), isNeverNull(t)
 	return func(text string) error {
 		c := cursor{text: text}
-		if m := c.findMissing(s); m != nil {
-			return fmt.Errorf("the value lacks the field %s of %v", m.Name, m.owner)
-		}
-		return nil
+		return c.findMissing(s, neverNull)
 	}
 }
 
-// findMissing returns a missing member of the next value, or else moves behind that value.
-func (c *cursor) findMissing(s *shape) *member {
+var errNull = errors.New("the value has a null where its type writes none")
+
+// findMissing moves behind the next value, unless that lacks something.
+func (c *cursor) findMissing(s *shape, neverNull bool) error {
+	kind := c.next()
+	if kind == 'n' && neverNull {
+		return errNull
+	}
 	if s == nil || !s.hasStruct || s.writesItself {
 		c.skip()
 		return nil
 	}
-	switch kind := c.next(); {
+	switch {
 	case kind == '{' && s.kind == reflect.Struct:
 		return c.findMissingInStruct(s)
 	case kind == '{' && s.kind == reflect.Map, kind == '[' && s.kind != reflect.Struct:
@@ -34,8 +38,8 @@ func (c *cursor) findMissing(s *shape) *member {
 			if kind == '{' {
 				c.skipString()
 			}
-			if m := c.findMissing(s.element); m != nil {
-				return m
+			if err := c.findMissing(s.element, s.elementIsNeverNull); err != nil {
+				return err
 			}
 		}
 	default:
@@ -45,17 +49,17 @@ func (c *cursor) findMissing(s *shape) *member {
 }
 
 // findMissingInStruct is quick as long as the text looks like one that the type has written.
-func (c *cursor) findMissingInStruct(s *shape) *member {
+func (c *cursor) findMissingInStruct(s *shape) error {
 	c.at++
 	members := s.members
 	for i := range members {
 		switch m := &members[i]; {
 		case strings.HasPrefix(c.text[c.at:], m.prefix):
 			c.at += len(m.prefix)
-			if isLiteral[c.text[c.at]] {
+			if b := c.text[c.at]; isLiteral[b] && b != 'n' {
 				c.skipLiteral()
-			} else if missing := c.findMissing(m.shape); missing != nil {
-				return missing
+			} else if err := c.findMissing(m.shape, m.isNeverNull); err != nil {
+				return err
 			}
 			if c.text[c.at] == ',' {
 				c.at++
@@ -72,23 +76,24 @@ func (c *cursor) findMissingInStruct(s *shape) *member {
 }
 
 // findMissingInRest takes the remaining members in any order. None before the position `from` is missing.
-func (c *cursor) findMissingInRest(s *shape, from int) *member {
+func (c *cursor) findMissingInRest(s *shape, from int) error {
 	present := append(make([]bool, 0, 64), make([]bool, len(s.members))...) // on the stack
 	for i := range from {
 		present[i] = true
 	}
 	for expected := from; c.more(); {
-		inner := s.element
+		inner, neverNull := s.element, false
 		if i := c.member(s, expected); i >= 0 {
-			present[i], inner, expected = true, s.members[i].shape, i+1
+			present[i], expected = true, i+1
+			inner, neverNull = s.members[i].shape, s.members[i].isNeverNull
 		}
-		if m := c.findMissing(inner); m != nil {
-			return m
+		if err := c.findMissing(inner, neverNull); err != nil {
+			return err
 		}
 	}
 	for i := range s.members {
 		if m := &s.members[i]; !present[i] && !m.isOptional && s.isReached(m, present) {
-			return m
+			return fmt.Errorf("the value lacks the field %s of %v", m.Name, m.owner)
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package jsonloss
 import (
 	jsonv2 "encoding/json/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -15,8 +16,9 @@ type shape struct {
 
 	readsItself, writesItself, isInterface bool
 
-	element *shape // of a map, slice or array, or of the fallback of a struct
-	length  int    // of an array
+	element            *shape // of a map, slice or array, or of the fallback of a struct
+	length             int    // of an array
+	elementIsNeverNull bool
 
 	members     []member // in the order in which JSON writes them
 	byName      map[string]int
@@ -29,9 +31,10 @@ type shape struct {
 // A member is a field that JSON reads and writes.
 type member struct {
 	field
-	shape      *shape
-	prefix     string // the name with its quotes and colon
-	isOptional bool   // an option can make JSON omit it
+	shape       *shape
+	prefix      string // the name with its quotes and colon
+	isOptional  bool   // an option can make JSON omit it
+	isNeverNull bool
 }
 
 var shapes sync.Map // from reflect.Type to *shape
@@ -92,7 +95,13 @@ func (c shapeCompiler) shape(t reflect.Type) *shape {
 	case kind == reflect.Map, kind == reflect.Slice:
 		s.kind, s.element = kind, c.shape(t.Elem())
 	}
+	s.elementIsNeverNull = s.element != nil && s.kind != reflect.Struct && isNeverNull(t.Elem())
 	return s
+}
+
+func isNeverNull(t reflect.Type) bool {
+	canBeNil := slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Map, reflect.Slice}, t.Kind())
+	return !canBeNil && !marshalsItself(reflect.PointerTo(t))
 }
 
 func (c shapeCompiler) addMembers(s *shape, t reflect.Type) {
@@ -102,7 +111,7 @@ func (c shapeCompiler) addMembers(s *shape, t reflect.Type) {
 		case asMember:
 			isNeverEmpty := f.Type.Kind() == reflect.Struct || f.Type.Kind() == reflect.Array && f.Type.Len() > 0
 			s.byName[f.jsonName] = len(s.members)
-			s.members = append(s.members, member{f, c.shape(f.Type), `"` + f.jsonName + `":`, f.has("omitzero") || f.has("omitempty") && !isNeverEmpty})
+			s.members = append(s.members, member{f, c.shape(f.Type), `"` + f.jsonName + `":`, f.has("omitzero") || f.has("omitempty") && !isNeverEmpty, isNeverNull(f.Type)})
 		case asFallback:
 			s.hasFallback = true
 			if target := withoutPointer(f.Type); target.Kind() == reflect.Map {

@@ -130,3 +130,21 @@ func TestUpdateWritesNothingIfItWouldLoseStoredData(t *testing.T) {
 		}
 	})
 }
+
+func TestLoaderReturnsItsOwnRowEvenIfThatLooksIncomplete(t *testing.T) {
+	type row struct {
+		N int `json:"\xff,case:strict"` // JSON writes another name, so the member seems to be missing
+	}
+	harness.Embedded(t, func(c *harness.Cluster) {
+		l, err := slotmesh.NewLoader(c.Client, slotmesh.LoaderOptions[int, row]{
+			Key: rowKey, TTL: time.Hour, Logger: slog.New(slog.DiscardHandler),
+			Load: func(context.Context, []int) (map[int]row, error) { return map[int]row{1: {7}}, nil },
+		})
+		require.NoError(c.T, err)
+		for range 2 {
+			got, _, err := l.GetOne(c.Context(), 1)
+			require.NoError(c.T, err)
+			require.Equal(c.T, row{7}, got)
+		}
+	})
+}
