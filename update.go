@@ -36,7 +36,8 @@ var (
 // existing key keeps its time to live.
 //
 // With a [batch.JSONCodec], the members of the stored value that V does not know stay, also in nested objects, unless `change`
-// removes their object. If Update cannot tell where they belong, as after `change` has sorted a list, it fails and writes nothing.
+// removes their object. If Update cannot tell where they belong, as after `change` has replaced an element of a list, it fails
+// and writes nothing. Assigning a new object to a field counts as an edit of the old one.
 //
 // After [DeleteKey], Update returns the zero value, and after [SkipWrite] the old value. After any other error of `change`,
 // it writes nothing and returns that error unchanged. Test for your own errors before you call [OutcomeOf], which says

@@ -36,7 +36,7 @@ func (JSONCodec[V]) Encode(value V) (string, error) {
 	return jsonloss.Marshal(&value) // the pointer lets json find a MarshalJSON with a pointer receiver
 }
 
-// Decode is json.Unmarshal. It also fails for text that is not UTF-8, and for an integer that an interface would round.
+// Decode is json.Unmarshal. It also fails for text that would become U+FFFD, and for an integer that an interface would round.
 func (JSONCodec[V]) Decode(data string, value *V) error { return jsonloss.Unmarshal(data, value) }
 
 // StringCodec stores strings unchanged.

@@ -12,7 +12,7 @@ import (
 type shape struct {
 	// kind is Struct, Map, Slice or Array. It is Invalid for a type without members, and for one that both reads and writes itself.
 	kind       reflect.Kind
-	hasMethods bool // so only trying can show which members the type reads
+	hasMethods bool // it reads or writes itself, so only trying can show which members the type knows
 
 	readsItself, writesItself, isInterface bool
 
