@@ -235,6 +235,10 @@ func (j *judge) requireOnlyOvertakenFail(e event, p *program) {
 			if claimedOutcome(cmd) == slotmesh.Done {
 				continue
 			}
+			// A bridge sends no further round after a refused write, whose own error is checked below.
+			if strings.Contains(cmd.Err().Error(), "not executed: an earlier command") && slices.ContainsFunc(call.cmds, wasRefused) {
+				continue
+			}
 			overtakes := func(later redis.Cmder) bool {
 				return claimedOutcome(later) != slotmesh.NotExecuted && slices.ContainsFunc(keysIn(later), func(key string) bool { return slices.Contains(keysIn(cmd), key) })
 			}

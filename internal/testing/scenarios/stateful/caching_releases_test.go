@@ -133,6 +133,7 @@ func TestUpdateWritesNothingIfItWouldLoseStoredData(t *testing.T) {
 
 func TestLoaderReturnsItsOwnRowEvenIfThatLooksIncomplete(t *testing.T) {
 	type row struct {
+		//lint:ignore SA5008 the test needs a name that JSON changes
 		N int `json:"\xff,case:strict"` // JSON writes another name, so the member seems to be missing
 	}
 	harness.Embedded(t, func(c *harness.Cluster) {
