@@ -52,7 +52,7 @@ var crossedCalls = slices.Concat(reads, writes, wholeCluster, waitingCalls, slow
 
 // notCrossedCalls gives the reason for each other function and method that takes a context, or returns something to call.
 var notCrossedCalls = map[string]string{
-	"it only derives a context, or looks at one": `Idempotent WithMaxAge WithMaxWait WithReadFrom Client.IsBackgroundDial`,
+	"it only derives a context, or looks at one": `Idempotent WithMaxAge WithMaxWait WithReadFrom WithWriteGrace Client.IsBackgroundDial`,
 	"it sends no command of the caller":          `Client.Drain Client.Shutdown Client.Hold Client.Refresh Client.ReloadState Client.FTExplainCli Client.Sync`,
 	"every other command takes the same way":     `Client.Process Client.Do Client.DoRaw Client.DoRawWriteTo`,
 	"it runs as a crossed call does, with other commands, types or nodes": `Client.ForEachShard Client.ForEachSlave Client.SlaveForKey Client.Ready
