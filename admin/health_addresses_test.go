@@ -12,6 +12,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
@@ -26,7 +27,7 @@ func requireSecondLoopback(t *testing.T) {
 	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2))
 	l, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
-		t.Skip(err)
+		integration.Lacks(t, "add 127.0.0.2 to the loopback interface: %v", err)
 	}
 	require.NoError(t, l.Close())
 }

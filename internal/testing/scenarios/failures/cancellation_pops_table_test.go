@@ -162,11 +162,15 @@ func TestPopOutlastsItsDeadlineWhileItsNodeStalls(t *testing.T) {
 }
 
 func TestCloseWaitsForTheReplyToAPop(t *testing.T) {
-	withPops(t, func(c *harness.Cluster, _ popCase, take taking) {
+	withPops(t, func(c *harness.Cluster, p popCase, take taking) {
 		c.Callers.Go(func() {
 			requireJob(c, "2")(take(c.Context(), func() { stallFirst(c, time.Second) }))
 			_, err := take(c.Context(), func() {})
 			assert.ErrorContains(c.T, err, "closed")
+			// A bridge passes on only the text of an error, and a Watch can fail with that of its closed connection.
+			if !strings.Contains(c.T.Name(), "bridge") && p.form != popInWatch {
+				assert.ErrorIs(c.T, err, redis.ErrClosed)
+			}
 		})
 		synctest.Wait()
 		c.Callers.Go(func() {
