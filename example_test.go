@@ -251,6 +251,55 @@ func ExampleUpdate() {
 	// 0
 }
 
+// A loop follows its channel to another master, and learns that it may have missed messages on the way.
+func ExampleClient_SMessages() {
+	cluster, err := clustertest.New(clustertest.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer cluster.Close()
+	ctx := context.Background()
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
+	defer client.Close()
+
+	orders := client.SMessages(ctx, "orders")
+	if err := cluster.Migrate(ctx, hashtag.Slot("orders"), cluster.Masters()[2]); err != nil {
+		log.Fatal(err)
+	}
+	for m, err := range orders {
+		if errors.Is(err, slotmesh.ErrMessagesLost) {
+			fmt.Println("reload", m.Channel)
+			client.SPublish(ctx, "orders", "tea")
+			continue
+		}
+		fmt.Println(m.Payload, err)
+		break
+	}
+	// Output:
+	// reload orders
+	// tea <nil>
+}
+
+// The subscription is active when Messages returns, so the loop gets the answer to a request that is sent before it begins.
+func ExampleClient_Messages() {
+	cluster, err := clustertest.New(clustertest.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer cluster.Close()
+	ctx := context.Background()
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
+	defer client.Close()
+
+	answers := client.Messages(ctx, "answers")
+	client.Publish(ctx, "answers", "42")
+	for m, err := range answers {
+		fmt.Println(m.Channel, m.Payload, err)
+		break // unsubscribes
+	}
+	// Output: answers 42 <nil>
+}
+
 // If the slot of a channel moves to another master, the client subscribes there. The subscriber then receives another
 // *redis.Subscription, because messages may have been lost during the move.
 func ExampleClient_SSubscribe() {

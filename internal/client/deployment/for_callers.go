@@ -3,12 +3,14 @@ package deployment
 import (
 	"context"
 	"errors"
+	"iter"
 	"net"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/lifetime"
+	"github.com/slotmesh/slotmesh/internal/client/pubsub"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -60,6 +62,14 @@ func (s *Servers) DialPubSub() (net.Conn, error) {
 		return nil, redis.ErrClosed
 	}
 	return session, nil
+}
+
+// Messages is pubsub.Hubs.Messages, unless the client is closing.
+func (s *Servers) Messages(ctx context.Context, kind pubsub.Kind, names []string, limit int) iter.Seq2[pubsub.Message, error] {
+	if s.life.Closing() {
+		return func(yield func(pubsub.Message, error) bool) { yield(pubsub.Message{}, redis.ErrClosed) }
+	}
+	return s.PubSub.Messages(ctx, kind, names, limit)
 }
 
 // UnlistedMasters returns the addresses of the masters that `slots` lacks, as far as a master tells them within 2 s. It leaves

@@ -19,16 +19,16 @@ func TestOpenStreamReturnsAnAuthenticatedConnection(t *testing.T) {
 	n, err := refnode.Start(t.Context(), refnode.Config{Password: password})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close()) })
-	open := func(password string) (net.Conn, StreamLogin, error) {
+	open := func(password string) (net.Conn, StreamInfo, error) {
 		return OpenStream(t.Context(), PoolOptions{
 			Dial:      func(ctx context.Context) (net.Conn, error) { return transport.TCP().Dial(ctx, n.Addr()) },
 			Handshake: Handshake{Protocol: resp.RESP3, Credentials: fixedCredentials("", password)},
 		})
 	}
 	for range 20 {
-		nc, login, err := open(password)
+		nc, about, err := open(password)
 		require.NoError(t, err)
-		require.Equal(t, "default", login.User)
+		require.Equal(t, "default", about.Login.User)
 		_, err = nc.Write([]byte("subscribe a\r\n"))
 		require.NoError(t, err)
 		line, err := bufio.NewReader(nc).ReadString('\n')

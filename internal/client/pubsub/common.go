@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/shared/glob"
 	"github.com/slotmesh/slotmesh/internal/shared/random"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -25,6 +26,8 @@ type common struct {
 	replicas    []string   // those that the next check must cover
 	pings       map[string]lastPing
 	failed      map[string]time.Time // when a hub has last found that its default node does not work
+
+	receivers [len(kinds)]map[string]int // the Subscribers that no server counts, by Kind and name; see core.recount
 }
 
 // A lastPing is the last PING that has tested a node for all hubs.
@@ -34,7 +37,34 @@ type lastPing struct {
 }
 
 func newCommon() *common {
-	return &common{variation: 0.75 + random.Rand.Float64()/2, pings: make(map[string]lastPing), failed: make(map[string]time.Time)}
+	return &common{
+		variation: 0.75 + random.Rand.Float64()/2, pings: make(map[string]lastPing), failed: make(map[string]time.Time),
+		receivers: [...]map[string]int{{}, {}, {}},
+	}
+}
+
+func (c *common) addUncounted(t Topic, n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	byName := c.receivers[t.Kind]
+	byName[t.Name] += n
+	if byName[t.Name] == 0 {
+		delete(byName, t.Name)
+	}
+}
+
+func (c *common) uncounted(t Topic) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := c.receivers[t.Kind][t.Name]
+	if t.Kind == Channel {
+		for pattern, receivers := range c.receivers[Pattern] {
+			if glob.Match([]byte(pattern), []byte(t.Name)) {
+				n += receivers
+			}
+		}
+	}
+	return n
 }
 
 func (c *common) lastDefaultNode() string {

@@ -28,13 +28,12 @@ type core struct {
 	seq         uint64           // sequence number of the last request sent to any node
 	placements  int              // counter for placement.number
 
-	todo        []*placement                // placements that the method `placeTopics` must check
-	withdrawn   commandList                 // unsubscribe commands that were not sent yet
-	paused      map[*placement]struct{}     // placements whose next attempt to subscribe waits until placement.retryAt
-	interrupted map[*subscription]struct{}  // subscriptions that are waiting for a confirmation from a node
-	unused      map[*subscription]struct{}  // subscriptions without Subscribers; see core.leave
-	shared      [3]map[string]*subscription // subscriptions with several Subscribers, by Kind and name
-	due         time.Time                   // when c.tick must run next; zero if nothing is scheduled
+	todo        []*placement               // placements that the method `placeTopics` must check
+	withdrawn   commandList                // unsubscribe commands that were not sent yet
+	paused      map[*placement]struct{}    // placements whose next attempt to subscribe waits until placement.retryAt
+	interrupted map[*subscription]struct{} // subscriptions that are waiting for a confirmation from a node
+	unused      map[*subscription]struct{} // subscriptions without Subscribers; see core.leave
+	due         time.Time                  // when c.tick must run next; zero if nothing is scheduled
 
 	resubscribed int64 // how often an interrupted subscription was restored
 }
@@ -73,6 +72,8 @@ type subscription struct {
 	failure  failure   // what was last reported to the Subscribers since the subscription was interrupted
 	refused  bool      // a node has refused the subscription, for example because a permission is missing
 
+	uncounted int // its share of common.receivers
+
 	// gap is true if the Subscribers may have missed messages, or may get some again. They must then get
 	// another confirmation before the next message.
 	gap bool
@@ -105,7 +106,6 @@ func newCore(net network, opts Options, common *common) *core {
 		net: net, opts: opts, common: common,
 		topics: make(map[Topic]*subscription), nodes: make(map[string]*node), paused: make(map[*placement]struct{}),
 		interrupted: make(map[*subscription]struct{}), unused: make(map[*subscription]struct{}),
-		shared: [3]map[string]*subscription{{}, {}, {}},
 	}
 }
 
@@ -129,9 +129,7 @@ func (c *core) subscribe(s *Subscriber, topics []Topic, now time.Time) {
 			s.topics[t] = false
 			sub.users = append(sub.users, s)
 			delete(c.unused, sub)
-			if len(sub.users) > 1 {
-				c.shared[t.Kind][t.Name] = sub
-			}
+			c.recount(sub)
 		}
 		if sub.live {
 			s.confirm(t)
@@ -140,6 +138,18 @@ func (c *core) subscribe(s *Subscriber, topics []Topic, now time.Time) {
 		}
 	}
 	c.placeTopics(now)
+}
+
+// recount must be called when sub.users or sub.live has changed. A server counts all Subscribers of a subscription as one.
+func (c *core) recount(sub *subscription) {
+	uncounted := 0
+	if sub.live {
+		uncounted = max(0, len(sub.users)-1)
+	}
+	if uncounted != sub.uncounted {
+		c.common.addUncounted(sub.topic, uncounted-sub.uncounted)
+		sub.uncounted = uncounted
+	}
 }
 
 // addClassic counts a new subscription if any node can serve it.
@@ -283,6 +293,7 @@ func (c *core) judge(sub *subscription, now time.Time) {
 	}
 	sub.live, sub.begun, sub.refused, sub.gap, sub.failure, sub.reason = true, true, false, false, failure{}, ""
 	delete(c.interrupted, sub)
+	c.recount(sub)
 	for _, s := range sub.users {
 		s.confirm(sub.topic)
 	}
@@ -312,6 +323,7 @@ func (c *core) interrupt(sub *subscription, now time.Time) {
 	}
 	sub.live, sub.since = false, now
 	c.interrupted[sub] = struct{}{}
+	c.recount(sub)
 	c.callAt(now.Add(minRefreshEvery))
 }
 

@@ -124,7 +124,7 @@ func (s *script) wait(d time.Duration) {
 }
 
 func newTestSubscriber() *Subscriber {
-	return newSubscriber(nil, new(atomic.Int64))
+	return newSubscriber("", new(atomic.Int64))
 }
 
 // received returns what the Subscriber has received since the last call, as one line.

@@ -2,7 +2,8 @@
 //
 // The application uses an ordinary redis.PubSub. It is connected to a [Subscriber], which imitates a RESP2 server in
 // memory. A hub subscribes on the right nodes for its Subscribers, with one connection per node. [Hubs] give each of the
-// first Subscribers a hub of its own, and all further ones share a hub.
+// first Subscribers a hub of its own, and all further ones share a hub. A loop of [Hubs.Messages] reads the queue of its
+// Subscriber directly, and loops for the same topics have one hub together.
 //
 //	redis.PubSub -- Subscriber ----- hub --+-- link -- node
 //	                                       +-- link -- node
@@ -12,6 +13,9 @@
 // When a connection breaks, a slot moves or a master fails over, the hub subscribes again. Messages may be lost during
 // such an interruption, or when the application reads too slowly. The application can detect a possible loss: it
 // receives the confirmation of its subscription a second time. The same signal precedes messages that may come twice.
+//
+// Only a connection shows whether its server can crash at the piled-up messages of different Subscribers. If the shared hub
+// finds such a server, it subscribes to nothing there, and moves all its Subscribers to hubs of their own.
 //
 // Inside the hub, the type `core` makes all decisions. It does no I/O and reads no clock. Its central method is
 // core.placeTopics, which sends the commands that move each subscription to the right node.

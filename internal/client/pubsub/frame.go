@@ -58,6 +58,7 @@ type push struct {
 	word    string // kind of the push, such as "message" or "subscribe"
 	name    string // the channel or the pattern of the subscription
 	channel string // the channel of the message; set only if the subscription is a pattern
+	rest    frame  // the remaining elements, such as the payload
 }
 
 // parsePush parses a push. It returns false if f is something else, such as an error. The strings in p share the memory
@@ -70,8 +71,9 @@ func parsePush(f frame) (p push, ok bool) {
 	p.word, f = cutText(f[at:])
 	p.name, f = cutText(f)
 	if p.word == kinds[Pattern].message {
-		p.channel, _ = cutText(f)
+		p.channel, f = cutText(f)
 	}
+	p.rest = f
 	return p, p.word != ""
 }
 

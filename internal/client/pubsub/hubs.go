@@ -3,7 +3,7 @@ package pubsub
 import (
 	"context"
 	"errors"
-	"math"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -11,7 +11,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// maxOwnHubs is how many Subscribers have a hub, and so connections, to themselves. A server closes a connection on which too
+// maxOwnHubs is how many Subscribers or audiences have a hub, and so connections, to themselves. A server closes a connection on which too
 // many messages wait, so a burst for one Subscriber costs the messages of all that share its connection.
 const maxOwnHubs = 16
 
@@ -29,37 +29,73 @@ type Hubs struct {
 	all    []*hub     // only grows; the first is `shared`
 	idle   []*hub     // the hubs without a Subscriber, except `shared`
 	closed bool
+
+	audiences map[string]*audience // by Subscriber.audience
+	crashing  map[string]bool      // the addresses whose last connection had Stream.MayCrash
+}
+
+// An audience is the loops that have the same topics. They have one hub together, because a burst would hit all of them anyway.
+type audience struct {
+	hub   *hub
+	loops int
 }
 
 // New returns Hubs without subscriptions.
 func New(opts Options) *Hubs {
-	hs := &Hubs{opts: opts.withDefaults(), common: newCommon()}
+	hs := &Hubs{opts: opts.withDefaults(), common: newCommon(), audiences: make(map[string]*audience), crashing: make(map[string]bool)}
 	hs.shared = newHub(hs)
 	hs.all = []*hub{hs.shared}
 	return hs
 }
 
-// Dial returns the in-memory connection for a new redis.PubSub. It waits only for Options.KeepsApart. After Close it returns ErrClosed.
+// Dial returns the in-memory connection for a new redis.PubSub. It never waits. After Close it returns ErrClosed.
 func (hs *Hubs) Dial() (*Subscriber, error) {
-	h := hs.take(maxOwnHubs)
-	if h == hs.shared && hs.opts.KeepsApart != nil && hs.opts.KeepsApart() {
-		h = hs.take(math.MaxInt)
+	s := hs.arrive("")
+	defer s.leave()
+	if !s.isOpen() {
+		return nil, ErrClosed
 	}
-	return h.dial()
+	return s, nil
 }
 
-// take returns the hub for a new Subscriber. It prefers the one that was released last, whose connections may still be open.
-// A redis.PubSub that reconnects also finds its subscriptions there.
-func (hs *Hubs) take(maxOwn int) *hub {
+// arrive returns a new Subscriber, and has called Subscriber.enter.
+func (hs *Hubs) arrive(audience string) *Subscriber {
+	s := newSubscriber(audience, &hs.common.dropped)
+	s.sendTo(hs.take(audience, false), nil)
+	s.enter()
+	return s
+}
+
+// take returns the hub for a Subscriber of the given audience. With `apart`, that is the shared one only after Close.
+func (hs *Hubs) take(name string, apart bool) *hub {
 	hs.mu.Lock()
-	defer hs.mu.Unlock()
+	a := hs.audiences[name]
+	isFull := a == nil && len(hs.idle) == 0 && len(hs.all)-1 >= maxOwnHubs
+	if hs.closed || (isFull && !apart && len(hs.crashing) == 0) {
+		hs.mu.Unlock()
+		return hs.shared
+	}
+	if a == nil {
+		a = &audience{hub: hs.takeIdle()}
+		if name != "" {
+			hs.audiences[name] = a
+		}
+	}
+	a.loops++
+	hs.mu.Unlock()
+	if isFull {
+		hs.opts.KeptApart()
+	}
+	return a.hub
+}
+
+// takeIdle returns a hub without Subscribers. It prefers the one that was released last, whose connections may still be open.
+// A redis.PubSub that reconnects also finds its subscriptions there. The caller must hold hs.mu.
+func (hs *Hubs) takeIdle() *hub {
 	if last := len(hs.idle) - 1; last >= 0 {
 		h := hs.idle[last]
 		hs.idle = hs.idle[:last]
 		return h
-	}
-	if own := len(hs.all) - 1; own >= maxOwn || hs.closed {
-		return hs.shared
 	}
 	h := newHub(hs)
 	hs.all = append(hs.all, h)
@@ -67,11 +103,28 @@ func (hs *Hubs) take(maxOwn int) *hub {
 }
 
 // release is called when a Subscriber of h has closed.
-func (hs *Hubs) release(h *hub) {
+func (hs *Hubs) release(h *hub, name string) {
+	if h == hs.shared {
+		return
+	}
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	if h != hs.shared {
-		hs.idle = append(hs.idle, h)
+	if a := hs.audiences[name]; a != nil && a.loops > 1 {
+		a.loops--
+		return
+	}
+	delete(hs.audiences, name)
+	hs.idle = append(hs.idle, h)
+}
+
+// noteServer records what a new connection has found at addr.
+func (hs *Hubs) noteServer(addr string, mayCrash bool) {
+	hs.mu.Lock()
+	defer hs.mu.Unlock()
+	if mayCrash {
+		hs.crashing[addr] = true
+	} else {
+		delete(hs.crashing, addr)
 	}
 }
 
@@ -85,6 +138,11 @@ func (hs *Hubs) list() []*hub {
 func (hs *Hubs) SetSlots(slots *slotmap.Map) {
 	hs.common.slots.Store(slots)
 	hs.common.forgetNodes(time.Now())
+	hs.mu.Lock()
+	maps.DeleteFunc(hs.crashing, func(addr string, _ bool) bool {
+		return !slices.ContainsFunc(slots.Nodes(), func(n slotmap.Node) bool { return n.Addr == addr })
+	})
+	hs.mu.Unlock()
 	for _, h := range hs.list() {
 		h.signal()
 	}
@@ -114,7 +172,7 @@ func (hs *Hubs) AwaitMove(ctx context.Context, addr string) {
 
 // Uncounted returns how many receivers of a message to the channel or shard channel t a server does not count, because
 // they share a subscription.
-func (hs *Hubs) Uncounted(t Topic) int { return hs.shared.uncounted(t) }
+func (hs *Hubs) Uncounted(t Topic) int { return hs.common.uncounted(t) }
 
 // Stats returns the current counters.
 func (hs *Hubs) Stats() Stats {

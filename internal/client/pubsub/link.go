@@ -80,6 +80,11 @@ func (l *link) connect() error {
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	defer l.cancel()
+	l.hub.owner.noteServer(l.node.addr, stream.MayCrash)
+	if stream.MayCrash && l.hub == l.hub.owner.shared {
+		l.refuseSharing()
+		return nil
+	}
 	helpers.Go(func() { l.write(nc) })
 
 	now := l.hub.enter()
@@ -94,6 +99,22 @@ func (l *link) connect() error {
 		helpers.Go(l.renewLogins)
 	}
 	return l.read(nc)
+}
+
+// refuseSharing ends a link of the shared hub before its first subscription, and gives the Subscribers hubs of their own.
+func (l *link) refuseSharing() {
+	h := l.hub
+	now := h.enter()
+	moved := h.disperse(now)
+	if h.links[l.node] == l {
+		h.core.net.disconnect(l.node)
+		l.node.close()
+	}
+	h.leave()
+	for _, s := range moved {
+		s.enter()
+		s.leave()
+	}
 }
 
 // renewLogins fetches the credentials after each signal, until the link is closed. If that fails, the connection keeps its login.

@@ -20,7 +20,7 @@ const defaultQueueSize = 32 << 20
 // capacity of this slice exceeds keepFrames.
 const keepFrames = 1 << 10
 
-// A queue holds the frames (messages and replies) that a redis.PubSub has not read yet.
+// A queue holds the frames (messages and replies) that a redis.PubSub or a loop has not read yet.
 //
 // A full queue drops new messages. To tell the reader about the loss, the queue later repeats the confirmation
 // ("subscribe" message) of the affected subscription. The reader always gets this confirmation before the next message
@@ -209,12 +209,37 @@ func (q *queue) take(p []byte, now time.Duration) (n int) {
 		return n
 	}
 	q.handOut(q.frames[q.head], now)
-	q.size -= len(f)
-	if resp.Kind(f[0]) == resp.Error {
-		q.errors--
+	q.remove(1)
+	return n
+}
+
+// takeFrames waits for frames, and moves as many to `into` as fit. It stops at readBuffer bytes, because they no longer count against
+// the limit. It returns 0 if the queue is closed.
+func (q *queue) takeFrames(into []frame) (n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for q.size == 0 && !q.closed {
+		q.changed.Wait()
 	}
-	q.frames[q.head] = entry{}
-	q.head++
+	for bytes := 0; n < len(into) && bytes < min(q.size, readBuffer); n++ {
+		into[n] = q.frames[q.head+n].frame
+		bytes += len(into[n])
+	}
+	q.remove(n)
+	return n
+}
+
+// remove removes the next n frames. The caller must hold q.mu.
+func (q *queue) remove(n int) {
+	read := q.frames[q.head:][:n]
+	for _, e := range read {
+		q.size -= len(e.frame)
+		if resp.Kind(e.frame[0]) == resp.Error {
+			q.errors--
+		}
+	}
+	clear(read)
+	q.head += n
 	q.offset = 0
 	if q.head > len(q.frames)/2 {
 		rest := copy(q.frames, q.frames[q.head:])
@@ -229,7 +254,6 @@ func (q *queue) take(p []byte, now time.Duration) (n int) {
 			q.confirm(t, count)
 		}
 	}
-	return n
 }
 
 // SetReadDeadline sets the time at which Read returns os.ErrDeadlineExceeded. The zero time means no deadline.

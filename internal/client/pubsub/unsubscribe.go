@@ -69,9 +69,7 @@ func (c *core) remove(sub *subscription, s *Subscriber) (last bool) {
 	delete(s.topics, sub.topic)
 	i := slices.Index(sub.users, s)
 	sub.users = slices.Delete(sub.users, i, i+1)
-	if len(sub.users) < 2 {
-		delete(c.shared[sub.topic.Kind], sub.topic.Name)
-	}
+	c.recount(sub)
 	return len(sub.users) == 0
 }
 

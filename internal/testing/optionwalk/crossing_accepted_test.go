@@ -46,14 +46,14 @@ var acceptedLosses = []*acceptedLoss{
 		func(f flaw) bool { return f.fails("SSubscribe") && f.meetsDeadMaster() },
 	},
 	{
-		"reference/commands.md", "`Receive` returns the node's error. The client keeps trying", // a full Redis 8.8 refuses new subscriptions
+		"reference/commands.md", "The node's error. The client keeps trying", // a full Redis 8.8 refuses new subscriptions
 		func(f flaw) bool {
 			return f.fails("Subscribe", "PSubscribe", "SSubscribe") && f.pace == starting && f.says("OOM ")
 		},
 	},
 
 	{
-		"reference/commands.md", "Whenever a subscription was interrupted or has dropped messages, the client delivers another `*redis.Subscription`",
+		"reference/commands.md", "Whenever a subscription was interrupted or has dropped messages, the reader gets a *resubscription notice*",
 		func(f flaw) bool {
 			return f.text == errGap.Error() && (f.event.cuts || f.event.movesSlot) && f.pace != idle
 		},

@@ -57,6 +57,7 @@ var notCrossedCalls = map[string]string{
 	"every other command takes the same way":     `Client.Process Client.Do Client.DoRaw Client.DoRawWriteTo`,
 	"it runs as a crossed call does, with other commands, types or nodes": `Client.ForEachShard Client.ForEachSlave Client.SlaveForKey Client.Ready
 		Client.AsyncAutoPipeline Client.AsyncAutoPipelineWithOptions Client.AutoPipelineWithOptions Loader.GetOne Loader.GetMap
+		Client.Messages Client.PMessages Client.SMessages
 		batch.Unlink batch.Touch batch.MSetEx batch.MGetAs batch.MSetAs batch.HMGetAs batch.JSONMGet batch.JSONMSet
 		batch.MGetSeq batch.MSetSeq batch.UnlinkSeq batch.Outcomes.Retry batch.Results.Retry batch.Values.Retry batch.TypedValues.Retry`,
 	"it selects a crossed strategy, or sends a plain command": `batch.Auto batch.Native`,

@@ -12,6 +12,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
+
+	"github.com/slotmesh/slotmesh"
 )
 
 func xAdd(c *contest) {
@@ -143,7 +145,7 @@ type listener func(ctx context.Context, channel string, subscribed func(), got f
 
 // receive has one subscriber for each caller of the input, all of the same channel. A call publishes a burst, and waits until
 // each subscriber has it. A script publishes, so that publishing takes no CPU time of this process.
-func receive(kind channelKind) func(*contest) {
+func receive(kind channelKind, ours func(*slotmesh.Client, channelKind) listener) func(*contest) {
 	return func(c *contest) {
 		c.makeKeys(1)
 		subscribers, burst := c.callers, c.count
@@ -161,7 +163,7 @@ func receive(kind channelKind) func(*contest) {
 				return right, nil
 			}}
 		}
-		c.raceCalls(subscribe(ourName, listenWithGoRedis(c.slotmesh(), kind)), subscribe("go-redis", listenWithGoRedis(c.goRedis(), kind)),
+		c.raceCalls(subscribe(ourName, ours(c.slotmesh(), kind)), subscribe("go-redis", listenWithGoRedis(c.goRedis(), kind)),
 			subscribe("rueidis", listenWithRueidis(c.rueidis(), kind)))
 	}
 }
@@ -194,6 +196,28 @@ func (c *contest) startSubscribers(n, burst int, channel string, listen listener
 		}
 	}
 	return bursts
+}
+
+func listenWithLoop(client *slotmesh.Client, kind channelKind) listener {
+	subscribe := client.Messages
+	if kind == sharded {
+		subscribe = client.SMessages
+	}
+	return func(ctx context.Context, channel string, subscribed func(), got func(string)) error {
+		messages := subscribe(ctx, channel)
+		subscribed()
+		for m, err := range messages {
+			if err != nil {
+				return err
+			}
+			got(m.Payload)
+		}
+		return nil
+	}
+}
+
+func listenWithPubSub(client *slotmesh.Client, kind channelKind) listener {
+	return listenWithGoRedis(client, kind)
 }
 
 func listenWithGoRedis(r redis.UniversalClient, kind channelKind) listener {

@@ -227,6 +227,7 @@ var callsOfHandlers = map[string]func(ctx context.Context, h *handler) error{
 	"subscriptions": func(ctx context.Context, h *handler) error {
 		h.keep(h.client.Subscribe(ctx, h.text("ann")))
 		h.keep(h.client.PSubscribe(ctx, h.text("ann*")))
+		h.keep(h.client.Messages(ctx, h.text("ann")))
 		h.keep(h.client.SSubscribe(ctx, h.text("ann")))
 		return h.client.Publish(ctx, h.text("ann"), h.bytes("message")).Err()
 	},

@@ -124,3 +124,53 @@ func TestPubSubsShareNoConnectionOfAValkeyThatCrashes(t *testing.T) {
 		})
 	}
 }
+
+func TestSubscribersOfAnUnknownServerGetTheConnectionsThatItNeeds(t *testing.T) {
+	const subscribers, withOwnConnection = 100, 16
+	for name, c := range map[string]struct {
+		server clustertest.Config
+		want   int
+	}{
+		"Redis":    {clustertest.Config{TLS: clustertest.ValidCertificate}, withOwnConnection + 1},
+		"affected": {valkeyThatCrashes, subscribers + 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withServer(t, c.server, nil, func(t *testing.T, server *clustertest.Cluster, client *slotmesh.Client) {
+				require.NoError(t, server.Kill(server.Addr()))
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				var all sync.WaitGroup
+				for i := range subscribers {
+					events := client.Subscribe(ctx, fmt.Sprint("user:", i)).ChannelWithSubscriptions()
+					all.Go(func() {
+						assert.Equal(t, &redis.Subscription{Kind: "subscribe", Channel: fmt.Sprint("user:", i), Count: 1}, <-events)
+						assert.Equal(t, &redis.Message{Channel: fmt.Sprint("user:", i), Payload: "x"}, <-events)
+					})
+				}
+				for range subscribers {
+					messages := client.Messages(ctx, "news")
+					all.Go(func() {
+						var last error
+						for _, err := range messages {
+							if err == nil {
+								break
+							}
+							last = err
+						}
+						assert.ErrorIs(t, last, slotmesh.ErrMessagesLost)
+					})
+				}
+				time.Sleep(10 * time.Second)
+				require.NoError(t, server.Restart(ctx, server.Addr()))
+				time.Sleep(10 * time.Second)
+
+				require.Equal(t, c.want, client.Stats().PubSub.Conns)
+				require.EqualValues(t, subscribers, client.Publish(ctx, "news", "x").Val())
+				for i := range subscribers {
+					require.EqualValues(t, 1, client.Publish(ctx, fmt.Sprint("user:", i), "x").Val())
+				}
+				all.Wait()
+			})
+		})
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -24,6 +25,10 @@ func subscriberNodes(c *harness.Cluster) (nodes []string) {
 }
 
 func TestSlotMovesUnderSteadyMessages(t *testing.T) {
+	eachReader(t, slotMovesUnderSteadyMessages)
+}
+
+func slotMovesUnderSteadyMessages(t *testing.T, r reader) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx, cancel := context.WithCancel(c.Context())
 		defer cancel()
@@ -33,7 +38,7 @@ func TestSlotMovesUnderSteadyMessages(t *testing.T) {
 		for i := range 3 {
 			channels = append(channels, harness.KeyIn(slot, fmt.Sprint(i)))
 		}
-		j := keepJournal(c, c.Client.SSubscribe(ctx, channels...))
+		j := r.keepJournal(c, shardChannel(channels...))
 		var p publisher
 		p.publish(ctx, c, time.Millisecond, c.Client.SPublish, channels...)
 		requireLive(c, j, &p, channels...)
@@ -58,13 +63,15 @@ func publishAt(c *harness.Cluster, addr string) send {
 }
 
 func TestKilledConnectionsComeBack(t *testing.T) {
+	eachReader(t, killedConnectionsComeBack)
+}
+
+func killedConnectionsComeBack(t *testing.T, r reader) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx, cancel := context.WithCancel(c.Context())
 		defer cancel()
 		shard := []string{harness.KeyOn(0, "a"), harness.KeyOn(0, "b{x}"), harness.KeyOn(1, "c"), harness.KeyOn(2, "d")}
-		ps := c.Client.SSubscribe(ctx, shard...)
-		require.NoError(t, ps.Subscribe(ctx, "classic"))
-		j := keepJournal(c, ps)
+		j := r.keepJournal(c, topics{shard: shard, classic: []string{"classic"}})
 		var p publisher
 		p.publish(ctx, c, time.Millisecond, c.Client.SPublish, shard...)
 		p.publish(ctx, c, time.Millisecond, publishAt(c, c.Masters()[0]), "classic")
@@ -82,10 +89,12 @@ func TestKilledConnectionsComeBack(t *testing.T) {
 }
 
 func TestChannelLeavesAHungNode(t *testing.T) {
+	eachReader(t, channelLeavesAHungNode)
+}
+
+func channelLeavesAHungNode(t *testing.T, r reader) {
 	harness.Run(t, func(c *harness.Cluster) {
-		ctx, cancel := context.WithCancel(c.Context())
-		defer cancel()
-		j := keepJournal(c, c.Client.Subscribe(ctx, "classic"))
+		j := r.keepJournal(c, classicChannel("classic"))
 		c.Eventually("subscribed", func() bool { return j.of("classic").confirmations == 1 })
 		nodes := subscriberNodes(c)
 		require.Len(t, nodes, 1)
@@ -106,16 +115,21 @@ func TestChannelLeavesAHungNode(t *testing.T) {
 // In a manual failover, the old master keeps running, but it ends all
 // subscriptions to shard channels. The client must subscribe again at the new
 // master.
+//
+// As a replica, the old master still accepts SPUBLISH, and passes the message on through the cluster bus. The next message,
+// which the client sends to the new master, can overtake it.
 func TestFailoverUnderSteadyMessages(t *testing.T) {
+	eachReader(t, failoverUnderSteadyMessages)
+}
+
+func failoverUnderSteadyMessages(t *testing.T, r reader) {
 	withReplicas.Real(t, func(c *harness.Cluster) {
 		c.Discard()
 		ctx, cancel := context.WithCancel(c.Context())
 		defer cancel()
 		channels := []string{harness.KeyOn(0, "a"), harness.KeyOn(0, "b"), harness.KeyOn(1, "c")}
-		ps := c.Client.SSubscribe(ctx, channels...)
-		require.NoError(t, ps.Subscribe(ctx, "classic"))
-		j := keepJournal(c, ps)
-		var p publisher
+		j := r.keepJournal(c, topics{shard: channels, classic: []string{"classic"}})
+		p := publisher{masterOf: func(channel string) string { return c.Client.SlotMap().Master(hashtag.Slot(channel)) }}
 		p.publish(ctx, c, time.Millisecond, c.Client.SPublish, channels...)
 		p.publish(ctx, c, time.Millisecond, publishAt(c, c.Masters()[1]), "classic")
 		all := append([]string{"classic"}, channels...)

@@ -33,16 +33,20 @@ var withReplicas = harness.Config{Replicas: 1}
 //   - No message arrives twice without such a warning.
 //   - Once the cluster has been stable for one second, every new message arrives.
 func TestNothingIsLostInSilenceWhileTheClusterChanges(t *testing.T) {
+	eachReader(t, nothingIsLostInSilenceWhileTheClusterChanges)
+}
+
+func nothingIsLostInSilenceWhileTheClusterChanges(t *testing.T, r reader) {
 	rounds, interval := 1, 400*time.Millisecond
 	if integration.Soak() {
 		rounds, interval = 20, 50*time.Millisecond
 	}
 	testseed.Run(t, rounds, func(t *testing.T, seed uint64) {
-		withReplicas.Embedded(t, func(c *harness.Cluster) { changeEverything(c, interval, rand.New(rand.NewPCG(seed, 0))) })
+		withReplicas.Embedded(t, func(c *harness.Cluster) { changeEverything(c, r, interval, rand.New(rand.NewPCG(seed, 0))) })
 	})
 }
 
-func changeEverything(c *harness.Cluster, interval time.Duration, random *rand.Rand) {
+func changeEverything(c *harness.Cluster, r reader, interval time.Duration, random *rand.Rand) {
 	ctx, stop := context.WithCancel(c.T.Context()) // do not use c.Context(), because its timeout would end before the test does
 	defer stop()
 	c.SetLatency(time.Millisecond)
@@ -53,9 +57,7 @@ func changeEverything(c *harness.Cluster, interval time.Duration, random *rand.R
 	for i := range classicChannels {
 		classic = append(classic, fmt.Sprint("classic:", i))
 	}
-	ps := c.Client.SSubscribe(ctx, shard...)
-	require.NoError(c.T, ps.Subscribe(ctx, classic...))
-	j := keepJournal(c, ps)
+	j := r.keepJournal(c, topics{shard: shard, classic: classic})
 	var p publisher
 	for _, channel := range shard {
 		p.publish(ctx, c, interval, c.Client.SPublish, channel)

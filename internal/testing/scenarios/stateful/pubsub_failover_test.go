@@ -116,6 +116,10 @@ func channelCounts() []int {
 }
 
 func TestHeavy_ShardChannelsFollowAFailover(t *testing.T) {
+	eachReader(t, shardChannelsFollowAFailover)
+}
+
+func shardChannelsFollowAFailover(t *testing.T, r reader) {
 	type change struct {
 		begin  func(c *harness.Cluster, master string) error
 		errors int
@@ -134,8 +138,8 @@ func TestHeavy_ShardChannelsFollowAFailover(t *testing.T) {
 				electing.Embedded(t, func(c *harness.Cluster) {
 					ctx, old, other := c.Context(), c.Masters()[0], c.Masters()[1]
 					channels, healthy := channelsAt(c, old, n), harness.KeyOn(1, "healthy")
-					in := listen(c, c.Client.SSubscribe(ctx, append(channels, healthy)...))
-					all := listenToAll(c, c.Client.SSubscribe(ctx, channels...))
+					in := r.listen(c, shardChannel(append(channels, healthy)...))
+					all := r.listenToAll(c, shardChannel(channels...))
 
 					require.NoError(t, change.begin(c, old))
 					for c.Client.SlotMap().Master(hashtag.Slot(channels[0])) == old {
@@ -165,12 +169,16 @@ func TestHeavy_ShardChannelsFollowAFailover(t *testing.T) {
 }
 
 func TestHeavy_ClassicChannelsDoNotWaitForAFailover(t *testing.T) {
+	eachReader(t, classicChannelsDoNotWaitForAFailover)
+}
+
+func classicChannelsDoNotWaitForAFailover(t *testing.T, r reader) {
 	for _, outage := range harness.Outages[:2] {
 		for _, n := range channelCounts() {
 			t.Run(fmt.Sprint(outage.Name, "/", n), func(t *testing.T) {
 				electing.Embedded(t, func(c *harness.Cluster) {
 					channels := channelsAt(c, c.Masters()[0], n)
-					in := listen(c, c.Client.Subscribe(c.Context(), channels...))
+					in := r.listen(c, classicChannel(channels...))
 					home := subscriberNodes(c)[0]
 					require.NoError(t, outage.Begin(c, home))
 					time.Sleep(noticed)
@@ -220,9 +228,13 @@ func TestRefusedChannelsCauseOneErrorAndDelayNoMessage(t *testing.T) {
 
 // The old connections keep working in these changes, and the client sends no commands that could get MOVED.
 func TestListenerNoticesAQuietChangeInTwoSeconds(t *testing.T) {
+	eachReader(t, listenerNoticesAQuietChangeInTwoSeconds)
+}
+
+func listenerNoticesAQuietChangeInTwoSeconds(t *testing.T, r reader) {
 	t.Run("removed node", func(t *testing.T) {
 		electing.Embedded(t, func(c *harness.Cluster) {
-			in := listen(c, c.Client.Subscribe(c.Context(), "news"))
+			in := r.listen(c, classicChannel("news"))
 			home := subscriberNodes(c)[0]
 			other := otherMaster(c, home)
 			time.Sleep(10 * time.Second)
@@ -233,7 +245,7 @@ func TestListenerNoticesAQuietChangeInTwoSeconds(t *testing.T) {
 	})
 	t.Run("replica that was reset, but not forgotten", func(t *testing.T) {
 		electing.Embedded(t, func(c *harness.Cluster) {
-			in := listen(c, c.Client.Subscribe(c.Context(), "news"))
+			in := r.listen(c, classicChannel("news"))
 			home := subscriberNodes(c)[0]
 			other := otherMaster(c, home)
 			require.NoError(t, c.Promote(c.Context(), c.Faults.Replicas(home)[0]))
@@ -249,9 +261,9 @@ func TestListenerNoticesAQuietChangeInTwoSeconds(t *testing.T) {
 			for _, addr := range c.Addrs() {
 				c.MustDo(addr, "acl", "setuser", "reader", "on", ">secret", "+@all", "-cluster|info", "allchannels")
 			}
-			client := c.Connect(func(o *slotmesh.Options) { o.Username, o.Password = "reader", "secret" })
+			c.Client = c.Connect(func(o *slotmesh.Options) { o.Username, o.Password = "reader", "secret" })
 			refused := c.CountRequests(clustertest.Selector{Command: "cluster info"})
-			in := listen(c, client.Subscribe(c.Context(), "news"))
+			in := r.listen(c, classicChannel("news"))
 			home := subscriberNodes(c)[0]
 			other := otherMaster(c, home)
 			time.Sleep(10 * time.Second)
@@ -265,7 +277,7 @@ func TestListenerNoticesAQuietChangeInTwoSeconds(t *testing.T) {
 		electing.Embedded(t, func(c *harness.Cluster) {
 			replica := c.Faults.Replicas(c.Masters()[0])[0]
 			c.MustDo(replica, "config", "set", "notify-keyspace-events", "E$")
-			in := listen(c, c.Client.PSubscribe(c.Context(), "__keyevent@*__:set"))
+			in := r.listen(c, topics{patterns: []string{"__keyevent@*__:set"}})
 			time.Sleep(10 * time.Second)
 			require.NoError(t, c.Promote(c.Context(), replica))
 			time.Sleep(2 * time.Second)

@@ -3,6 +3,7 @@ package stateful_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -23,7 +24,7 @@ type journal struct {
 	channels map[string]*record
 	errors   []string
 	silent   []gap // lost messages that no new subscription confirmation has warned about
-	late     []gap // messages that arrived after a higher number, with no confirmation in between
+	late     []gap // each message `first` has arrived after `last`, with no confirmation in between
 }
 
 // A gap is a range of message numbers in one channel.
@@ -90,7 +91,7 @@ func (j *journal) add(event any) {
 		r.received++
 		switch {
 		case overtaken:
-			j.late = append(j.late, gap{event.Channel, n, n})
+			j.late = append(j.late, gap{event.Channel, n, r.lastConfirmed})
 			return
 		case n < r.last: // a node that has stalled sends what it has kept
 			return
@@ -139,7 +140,7 @@ func (j *journal) requireComplete(c *harness.Cluster, p *publisher) {
 		}
 	}
 	for _, g := range j.late {
-		if !p.hasFailed(g.channel, g.first) {
+		if !p.hasFailed(g.channel, g.first) && !p.hasChangedMaster(g) {
 			j.fail("%s: message %d came too late", g.channel, g.first)
 		}
 	}
@@ -155,20 +156,28 @@ func (j *journal) requireComplete(c *harness.Cluster, p *publisher) {
 
 // A publisher sends numbered messages to channels.
 type publisher struct {
-	mu     sync.Mutex
-	sent   map[string]int // for each channel, the number of the last message sent
-	failed map[string]map[int]bool
+	masterOf func(channel string) string // if set, messages that were sent to different masters may overtake each other
+
+	mu        sync.Mutex
+	newMaster map[string][]int // for each channel, the messages that have ended at another master than their predecessor began at
+	sent      map[string]int   // for each channel, the number of the last message sent
+	failed    map[string]map[int]bool
 }
 
 // publish sends a message to each channel at the given interval, until ctx ends.
 func (p *publisher) publish(ctx context.Context, c *harness.Cluster, every time.Duration, send send, channels ...string) {
 	c.Callers.Go(func() {
+		masters := make(map[string]string) // before each channel's last message
 		for ctx.Err() == nil {
 			for _, channel := range channels {
-				n := p.next(channel)
+				n, before := p.next(channel), p.master(channel)
 				if send(ctx, channel, n).Err() != nil {
 					p.fail(channel, n)
 				}
+				if p.master(channel) != masters[channel] {
+					p.noteNewMaster(channel, n)
+				}
+				masters[channel] = before
 			}
 			select {
 			case <-time.After(every):
@@ -182,10 +191,29 @@ func (p *publisher) next(channel string) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.sent == nil {
-		p.sent, p.failed = make(map[string]int), make(map[string]map[int]bool)
+		p.sent, p.failed, p.newMaster = make(map[string]int), make(map[string]map[int]bool), make(map[string][]int)
 	}
 	p.sent[channel]++
 	return p.sent[channel]
+}
+
+func (p *publisher) master(channel string) string {
+	if p.masterOf == nil {
+		return ""
+	}
+	return p.masterOf(channel)
+}
+
+func (p *publisher) noteNewMaster(channel string, n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.newMaster[channel] = append(p.newMaster[channel], n)
+}
+
+func (p *publisher) hasChangedMaster(g gap) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.newMaster[g.channel], func(n int) bool { return g.first < n && n <= g.last })
 }
 
 func (p *publisher) fail(channel string, n int) {

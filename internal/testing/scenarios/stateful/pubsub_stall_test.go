@@ -12,11 +12,15 @@ import (
 )
 
 func TestStalledNodeLosesNoMessages(t *testing.T) {
+	eachReader(t, stalledNodeLosesNoMessages)
+}
+
+func stalledNodeLosesNoMessages(t *testing.T, r reader) {
 	for _, stall := range []time.Duration{1500 * time.Millisecond, 3 * time.Second, 7 * time.Second} {
 		t.Run(fmt.Sprint(stall), func(t *testing.T) {
 			harness.Config{Elect: true}.Embedded(t, func(c *harness.Cluster) {
-				in := listen(c, c.Client.Subscribe(c.Context(), "news"))
-				j := keepJournal(c, c.Client.Subscribe(c.Context(), "news"))
+				in := r.listen(c, classicChannel("news"))
+				j := r.keepJournal(c, classicChannel("news"))
 				home, sent := subscriberNodes(c)[0], 0
 				publishFor := func(d time.Duration) {
 					for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
@@ -41,7 +45,7 @@ func TestStalledNodeLosesNoMessages(t *testing.T) {
 				defer j.mu.Unlock()
 				require.Empty(t, j.errors, "a confirmation precedes the messages that come again")
 				require.Empty(t, j.late, "and those that come late")
-				require.Equal(t, 2, c.Client.Stats().PubSub.Conns, "one for each PubSub")
+				require.Equal(t, map[reader]int{throughPubSub: 2, throughMessages: 1}[r], c.Client.Stats().PubSub.Conns)
 			})
 		})
 	}
@@ -49,9 +53,13 @@ func TestStalledNodeLosesNoMessages(t *testing.T) {
 
 // When the master continues, it runs the commands that have waited before any new subscription could reach it.
 func TestShardChannelKeepsItsConnectionWhileItsMasterStalls(t *testing.T) {
+	eachReader(t, shardChannelKeepsItsConnectionWhileItsMasterStalls)
+}
+
+func shardChannelKeepsItsConnectionWhileItsMasterStalls(t *testing.T, r reader) {
 	electing.Embedded(t, func(c *harness.Cluster) {
 		master, channel := c.Masters()[0], harness.KeyOn(0, "feed")
-		in := listen(c, c.Client.SSubscribe(c.Context(), channel))
+		in := r.listen(c, shardChannel(channel))
 		resume := c.PauseNodes(master)
 		c.Callers.Go(func() { _, _ = c.Do(c.Context(), master, "spublish", channel, "waited") })
 		time.Sleep(12 * time.Second)

@@ -1,0 +1,116 @@
+package pubsub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/shared/resp"
+)
+
+// ErrMessagesLost is what a loop gets in place of a repeated confirmation.
+var ErrMessagesLost = errors.New("slotmesh: messages may be missing or repeated")
+
+// A Message is a message of a channel. Its strings share the memory of its frame, which is therefore never recycled.
+type Message struct{ Channel, Pattern, Payload string }
+
+// Messages subscribes to topics of one kind, and waits as the first command of a redis.PubSub does. The result reads the queue of
+// that Subscriber, which holds `limit` bytes.
+//
+// The caller may rely on the subscriptions from the return on. So an earlier confirmation is left out, and each later one means
+// a possible loss. That includes all confirmations of a second loop over the result, which subscribes anew.
+func (hs *Hubs) Messages(ctx context.Context, kind Kind, names []string, limit int) iter.Seq2[Message, error] {
+	if len(names) == 0 {
+		return func(yield func(Message, error) bool) {
+			yield(Message{}, errors.New("slotmesh: no channel or pattern to subscribe to"))
+		}
+	}
+	sorted := slices.Compact(slices.Sorted(slices.Values(names)))
+	audience := kinds[kind].subscribe + " " + strings.Join(sorted, "\x00")
+	// Each name occurs once, or its second confirmation would be a false alarm. The first name chooses the node.
+	first, _ := slices.BinarySearch(sorted, names[0])
+	topics := topicsOf(kind, slices.Concat(sorted[first:], sorted[:first]))
+
+	begin := func(awaits bool) *loop {
+		s := hs.arrive(audience)
+		defer s.leave()
+		l := &loop{s, context.AfterFunc(ctx, func() { _ = s.Close() })}
+		_ = s.SetReadBuffer(limit)
+		if s.isOpen() && ctx.Err() == nil {
+			s.starting = awaits
+			s.hub.Load().core.subscribe(s, topics, time.Now())
+			if awaits {
+				s.await(topics, true)
+			}
+			s.starting = false
+		}
+		return l
+	}
+	var unread atomic.Pointer[loop]
+	unread.Store(begin(true))
+	return func(yield func(Message, error) bool) {
+		l := unread.Swap(nil)
+		if l == nil {
+			l = begin(false)
+		}
+		l.run(ctx, kind, yield)
+	}
+}
+
+// A loop reads the queue of a Subscriber, which closes when the loop's context ends.
+type loop struct {
+	*Subscriber
+	forgetContext func() bool
+}
+
+func (l *loop) run(ctx context.Context, kind Kind, yield func(Message, error) bool) {
+	defer l.Close()
+	defer l.forgetContext()
+	var frames [64]frame
+	for n := l.takeFrames(frames[:]); n > 0; n = l.takeFrames(frames[:]) {
+		for _, f := range frames[:n] {
+			if ctx.Err() != nil {
+				break
+			}
+			if !yield(parseMessage(f, kind)) {
+				return
+			}
+		}
+		clear(frames[:n])
+	}
+	err := ctx.Err()
+	if err == nil {
+		err = redis.ErrClosed
+	}
+	yield(Message{}, err)
+}
+
+// parseMessage parses a frame in the queue of a loop: a message, a confirmation or an error.
+func parseMessage(f frame, kind Kind) (Message, error) {
+	if resp.Kind(f[0]) == resp.Error {
+		return Message{}, replyError(f[1 : len(f)-2])
+	}
+	got, _ := parsePush(f)
+	m := Message{Channel: got.name}
+	if kind == Pattern {
+		m = Message{Channel: got.channel, Pattern: got.name}
+	}
+	if got.word == kinds[kind].subscribe {
+		return m, fmt.Errorf("%w: %v", ErrMessagesLost, Topic{kind, got.name})
+	}
+	m.Payload, _ = cutText(got.rest)
+	return m, nil
+}
+
+// A replyError is a redis.Error, as PubSub.Receive returns for the same frame.
+type replyError string
+
+func (e replyError) Error() string { return string(e) }
+func (replyError) RedisError()     {}
