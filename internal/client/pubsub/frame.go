@@ -57,7 +57,7 @@ func (s *splitter) buffer(buf []byte) []byte {
 type push struct {
 	word    string // kind of the push, such as "message" or "subscribe"
 	name    string // the channel or the pattern of the subscription
-	channel string // the channel of the message; set only if the subscription is a pattern
+	channel string // the channel of the message; it differs from `name` only for a pattern
 	rest    frame  // the remaining elements, such as the payload
 }
 
@@ -70,6 +70,7 @@ func parsePush(f frame) (p push, ok bool) {
 	}
 	p.word, f = cutText(f[at:])
 	p.name, f = cutText(f)
+	p.channel = p.name
 	if p.word == kinds[Pattern].message {
 		p.channel, f = cutText(f)
 	}

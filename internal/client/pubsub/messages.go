@@ -73,13 +73,13 @@ type loop struct {
 func (l *loop) run(ctx context.Context, kind Kind, yield func(Message, error) bool) {
 	defer l.Close()
 	defer l.forgetContext()
-	var frames [64]frame
+	var frames [64]entry
 	for n := l.takeFrames(frames[:]); n > 0; n = l.takeFrames(frames[:]) {
-		for _, f := range frames[:n] {
+		for _, e := range frames[:n] {
 			if ctx.Err() != nil {
 				break
 			}
-			if !yield(parseMessage(f, kind)) {
+			if !yield(e.forLoop(kind)) {
 				return
 			}
 		}
@@ -92,21 +92,29 @@ func (l *loop) run(ctx context.Context, kind Kind, yield func(Message, error) bo
 	yield(Message{}, err)
 }
 
-// parseMessage parses a frame in the queue of a loop: a message, a confirmation or an error.
-func parseMessage(f frame, kind Kind) (Message, error) {
-	if resp.Kind(f[0]) == resp.Error {
-		return Message{}, replyError(f[1 : len(f)-2])
+// message returns what a loop gets for a message of t.
+func (t Topic) message(got push) Message {
+	payload, _ := cutText(got.rest)
+	if t.Kind == Pattern {
+		return Message{Channel: got.channel, Pattern: t.Name, Payload: payload}
 	}
-	got, _ := parsePush(f)
+	return Message{Channel: t.Name, Payload: payload}
+}
+
+// forLoop converts a message, an error or a confirmation.
+func (e entry) forLoop(kind Kind) (Message, error) {
+	if e.parsed != nil {
+		return *e.parsed, nil
+	}
+	if resp.Kind(e.frame[0]) == resp.Error {
+		return Message{}, replyError(e.frame[1 : len(e.frame)-2])
+	}
+	got, _ := parsePush(e.frame)
 	m := Message{Channel: got.name}
 	if kind == Pattern {
-		m = Message{Channel: got.channel, Pattern: got.name}
+		m = Message{Pattern: got.name}
 	}
-	if got.word == kinds[kind].subscribe {
-		return m, fmt.Errorf("%w: %v", ErrMessagesLost, Topic{kind, got.name})
-	}
-	m.Payload, _ = cutText(got.rest)
-	return m, nil
+	return m, fmt.Errorf("%w: %v", ErrMessagesLost, Topic{kind, got.name})
 }
 
 // A replyError is a redis.Error, as PubSub.Receive returns for the same frame.

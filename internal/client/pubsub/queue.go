@@ -57,6 +57,8 @@ type queue struct {
 type entry struct {
 	frame
 	private bool // nobody else has the frame, so it is recycled when it has been read
+
+	parsed *Message // set if the frame is a message for a loop; all loops share it
 }
 
 func newQueue(limit int, dropped *atomic.Int64) *queue {
@@ -215,15 +217,15 @@ func (q *queue) take(p []byte, now time.Duration) (n int) {
 
 // takeFrames waits for frames, and moves as many to `into` as fit. It stops at readBuffer bytes, because they no longer count against
 // the limit. It returns 0 if the queue is closed.
-func (q *queue) takeFrames(into []frame) (n int) {
+func (q *queue) takeFrames(into []entry) (n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for q.size == 0 && !q.closed {
 		q.changed.Wait()
 	}
 	for bytes := 0; n < len(into) && bytes < min(q.size, readBuffer); n++ {
-		into[n] = q.frames[q.head+n].frame
-		bytes += len(into[n])
+		into[n] = q.frames[q.head+n]
+		bytes += len(into[n].frame)
 	}
 	q.remove(n)
 	return n
