@@ -61,6 +61,7 @@ type Marks struct {
 	Divisible  any
 	CallGroup  *CallGroup
 	SharedWait *SharedWait
+	Replicas   *Replicas
 
 	// Hooked is a *dispatch.HookedKeys until its call begins, and then the *dispatch.HookedCall. dispatch.EnterHooks hides it
 	// from the calls of a hook.
@@ -71,6 +72,12 @@ type Marks struct {
 	Budget *conn.ReplyBudget
 	// Iteration is the *slotscan.Iteration that the SCAN commands of an iterator continue.
 	Iteration any
+}
+
+// Replicas are the arguments of batch.WithReplicas.
+type Replicas struct {
+	N       int
+	Timeout time.Duration
 }
 
 // ReadMaster is the value of Marks.ReadFrom for routing.ReadMaster.

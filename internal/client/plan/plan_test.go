@@ -58,7 +58,7 @@ func TestStagesOfEachKindOfPipeline(t *testing.T) {
 		{cluster, "eval:a blpop:a wait", "conn(eval:a blpop:a wait)"},
 		{plain, "eval:a set:a wait", "implicit(eval:a set:a wait)"},
 		{cluster, "wait set:a wait", "lone(wait) implicit(set:a wait)"},
-		{cluster, "set:a set:b wait set:a wait", "round(set:a set:b) scattered(wait) round(set:a) late(wait)"},
+		{cluster, "set:a set:b wait set:a wait", "rounds(set:a set:b wait) implicit(set:a wait)"},
 		{cluster, "set:a scan wait", "round(set:a) procedure(scan) scattered(wait)"},
 		{cluster, "set:a multi set:a exec wait", "round(set:a) tx(multi set:a exec) late(wait)"},
 		{plain, "set:a select set:a", "guarded(set:a select set:a)"},

@@ -93,6 +93,7 @@ var jobs = []job{
 	{name: "batch.MSet, 30 shards", run: batchMSet, small: fewKeys, large: manyKeys, unit: "keys", servers: thirtyShards},
 	{name: "Get, TLS", run: get, small: smallValues, large: largeValues, servers: overTLS},
 	{name: "MGet, TLS", run: mGet, small: fewKeys, large: manyKeys, unit: "keys", servers: overTLS},
+	{name: "batch.MSet, WithReplicas", run: mSetWithReplicas, small: fewKeys, large: manyKeys, unit: "keys", servers: withReplicas},
 	{name: "Get, replicas", run: get, small: smallValues, large: largeValues, servers: withReplicas},
 	{name: "Get, replicas and Hedge", run: hedgedGet, small: smallValues, large: largeValues, servers: withReplicas},
 	{name: "Get through RedisClusterOptions, replicas", run: clusterBridge, small: smallValues, large: largeValues, servers: withReplicas},

@@ -8,7 +8,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -58,23 +57,6 @@ func TestWaitFollowsItsWriteToTheNewMaster(t *testing.T) {
 		require.EqualValues(c.T, 1, incr.Val())
 		require.EqualValues(c.T, int64(0), wait.Val())
 		require.Equal(c.T, "1", c.Value(key))
-	})
-}
-
-func TestWaitForWritesToSeveralSlotsIsRefused(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
-		ctx := c.Context()
-		pipe := c.Client.Pipeline()
-		sets := []*redis.StatusCmd{pipe.Set(ctx, harness.KeyOn(0, "k"), 1, 0), pipe.Set(ctx, harness.KeyOn(1, "k"), 1, 0)}
-		wait := pipe.Do(ctx, "wait", 1, 0)
-		after := pipe.Get(ctx, harness.KeyOn(0, "k"))
-		_, err := pipe.Exec(ctx)
-		require.ErrorIs(c.T, err, slotmesh.ErrUnsupported)
-		require.ErrorIs(c.T, err, wait.Err())
-		require.ErrorContains(c.T, err, "behind the writes to one slot")
-		require.Equal(c.T, "OK", sets[0].Val())
-		require.Equal(c.T, "OK", sets[1].Val())
-		require.Equal(c.T, "1", after.Val())
 	})
 }
 
