@@ -15,16 +15,21 @@ func (e *exchange) describeReplies() {
 	if e.Use == node.Pinned {
 		e.traits |= command.Watching
 	}
-	if e.traits.MayHaveCompoundPop() {
-		for i := range command.CompoundPops(e.calls) {
-			e.round.markPop(i)
-			e.traits |= command.Pop
-		}
-	}
+	e.markCompoundPops()
 	x.ReturnsData, x.MayPop = e.traits&command.ReturnsData != 0, e.traits&command.OpaqueWrite != 0
 	for n := len(e.items) - 1; n >= 0 && x.PopsEnd == 0 && e.traits.OutlastsContext(); n-- {
 		if to := e.round.route(e.items[n]); to.traits.OutlastsContext() {
 			x.PopsEnd = e.lastReply(n) + 1 - len(to.op.waits())
+		}
+	}
+}
+
+// markCompoundPops gives the trait command.Pop to the requests that have it because of those around them.
+func (e *exchange) markCompoundPops() {
+	if e.traits.MayHaveCompoundPop() {
+		for i := range command.CompoundPops(e.calls) {
+			e.round.markPop(i)
+			e.traits |= command.Pop
 		}
 	}
 }

@@ -11,7 +11,7 @@ import "time"
 
 // nudgeAt returns when the node gets a nudge unless something arrives, or the zero time. c.mu must be locked.
 func (c *Conn) nudgeAt() time.Time {
-	mayBeStranded := c.replies > c.repliesAtWrite && c.flushed == c.appended && !c.inReply
+	mayBeStranded := c.replies > c.repliesAtWrite && (c.flushed == c.appended || c.holdsOnlyMarkers()) && !c.inReply
 	if !c.sendsOwn || !mayBeStranded || c.pending.empty() {
 		return time.Time{}
 	}
@@ -26,6 +26,9 @@ func (c *Conn) nudgeIfDue(now time.Time) {
 	c.repliesAtWrite = c.replies
 	if !c.awaitsReplyLocked() { // or nudges could follow each other for ever
 		return
+	}
+	if c.holdsOnlyMarkers() {
+		c.lockstep.end = 0 // the replies for which they wait may never come
 	}
 	if c.checksReplies() {
 		c.mark() // if a reply is lost instead, a plain PONG would take its place

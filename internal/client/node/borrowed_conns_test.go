@@ -39,18 +39,18 @@ func TestBorrowedConnectionsAreReused(t *testing.T) {
 func TestConnectionWhoseRoleIsUncheckedServesOnlyQueries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, p := newFakeNode(t, PoolOptions{Handshake: Handshake{CheckRole: true}})
-		_, opening := p.Borrow(Querying, Demand{})
+		_, opening, _ := p.borrow(Querying, Demand{})
 		ofQuery, err := opening.Wait(t.Context())
 		require.NoError(t, err)
 		p.GiveBack(ofQuery)
 		for _, use := range []Use{Reading, Writing, Bulky, Watching, Blocking} {
-			idle, opening := p.Borrow(use, Demand{})
+			idle, opening, _ := p.borrow(use, Demand{})
 			require.Nil(t, idle)
 			c, err := opening.Wait(t.Context())
 			require.NoError(t, err)
 			require.NotSame(t, ofQuery, c)
 		}
-		again, _ := p.Borrow(Querying, Demand{})
+		again, _, _ := p.borrow(Querying, Demand{})
 		require.Same(t, ofQuery, again)
 	})
 }
@@ -147,7 +147,7 @@ func TestConnectionOfLeftBorrowerIsReused(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{MaxBorrowed: 1})
 		a := mustBorrow(t, p)
 		ctx, cancel := context.WithCancel(t.Context())
-		_, opening := p.Borrow(Reading, Demand{})
+		_, opening, _ := p.borrow(Reading, Demand{})
 		p.GiveBack(a) // the waiting caller gets this connection
 		synctest.Wait()
 		cancel()
@@ -267,7 +267,7 @@ func TestSlowDialContinuesAfterBorrowersLeftFailedDials(t *testing.T) {
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		for left := 0; left < fewDials; {
-			_, opening := p.Borrow(Reading, Demand{})
+			_, opening, _ := p.borrow(Reading, Demand{})
 			synctest.Wait()
 			if _, err := opening.Wait(ended); errors.Is(err, context.Canceled) { // Wait may return the error of the context or the error of the dial
 				left++

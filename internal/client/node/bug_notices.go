@@ -6,20 +6,12 @@ import (
 )
 
 // BugNotices tells a client's user once why calls do not share connections. The zero value is ready.
-type BugNotices struct{ crash, cutScripts sync.Once }
+type BugNotices struct{ crash sync.Once }
 
 // NoteCrash is called when a call or a subscriber avoids Bugs.CrashesAtPiledReplies.
 func (n *BugNotices) NoteCrash() {
 	n.crash.Do(func() {
 		slog.Warn("slotmesh: reads do not share connections, because over TLS a large value could crash this server if it is Valkey",
 			"remedy", "upgrade to Valkey "+mendedValkeys()+", let the user of a Redis 7.2 run INFO, or set slotmesh.Options.SmallValues if no value exceeds 1 MiB")
-	})
-}
-
-// NoteCutScripts is called when a script avoids Bugs.CutsPiledReplies.
-func (n *BugNotices) NoteCutScripts() {
-	n.cutScripts.Do(func() {
-		slog.Info("slotmesh: scripts do not share connections, because over TLS this server could lose their replies",
-			"remedy", "use Valkey "+mendedValkeys()+", or set slotmesh.Options.SmallValues for scripts that return only numbers")
 	})
 }

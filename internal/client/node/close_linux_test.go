@@ -19,7 +19,7 @@ func TestReadLeavesARetiredPoolIfItIsCutOff(t *testing.T) {
 	n, p := newFakeNode(t, PoolOptions{})
 	n.setDial(func(context.Context) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) })
 	own, c := mustBorrow(t, p), mustShare(t, p)
-	_, opening := p.Borrow(Unshared, Demand{})
+	_, opening, _ := p.borrow(Unshared, Demand{})
 	unshared, err := opening.Wait(t.Context())
 	require.NoError(t, err)
 	for range 3 {

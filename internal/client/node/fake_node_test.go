@@ -95,7 +95,7 @@ func getShared(ctx context.Context, p *Pool) (*Conn, error) {
 
 // getBorrowed borrows a connection, and waits for it if necessary.
 func getBorrowed(ctx context.Context, p *Pool) (*Conn, error) {
-	c, opening := p.Borrow(Reading, Demand{})
+	c, opening, _ := p.borrow(Reading, Demand{})
 	if opening != nil {
 		return opening.Wait(ctx)
 	}

@@ -23,6 +23,7 @@ type Opening struct {
 	pipelinePlace *list.Element // in waitingPipelines
 	deadline      time.Time     // or zero
 	atLimit       bool          // it waits for more than a dial
+	reserved      bool          // it has room in a record of conn; set before `done` is closed
 }
 
 func (p *Pool) newOpening() *Opening {
@@ -89,6 +90,9 @@ func (o *Opening) Leave() {
 		o.p.failBorrower(o, context.Canceled)
 		o.p.serve() // the next request may be smaller
 	case o.conn != nil:
-		o.p.giveBackLocked(o.conn)
+		if o.reserved {
+			o.conn.CancelReservation()
+		}
+		o.p.giveBackWhenAnswered(o.conn)
 	}
 }

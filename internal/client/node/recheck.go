@@ -61,7 +61,7 @@ func (p *Pool) nextConns() (some func(isBad func(*Conn) bool) bool) {
 	if !p.opts.DisableSharing {
 		return someShared
 	}
-	c, opening := p.Borrow(Querying, Demand{})
+	c, opening, _ := p.borrow(Querying, Demand{})
 	return func(isBad func(*Conn) bool) bool {
 		if c == nil {
 			var err error

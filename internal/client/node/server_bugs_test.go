@@ -56,7 +56,7 @@ func TestBugsOfServersWithTLS(t *testing.T) {
 		"Redis 6.2":       {helloOf("redis", "6.2.14"), Bugs{}},
 		"Redis 7.0":       {helloOf("redis", "7.0.12"), Bugs{KeepsLineBreaks: true, CutsPiledReplies: true}},
 		"Redis 8.8":       {helloOf("redis", "8.8.0"), Bugs{KeepsLineBreaks: true, CutsPiledReplies: true}},
-		"Valkey 8.0.2":    {helloOf("valkey", "8.0.2"), Bugs{KeepsLineBreaks: true, CutsPiledReplies: true}},
+		"Valkey 8.0.2":    {helloOf("valkey", "8.0.2"), Bugs{KeepsLineBreaks: true, CutsPiledReplies: true, CutsLongReplies: true}},
 		"Valkey 8.0.3":    {helloOf("valkey", "8.0.3"), Bugs{KeepsLineBreaks: true, CrashesAtPiledReplies: true}},
 		"Valkey 8.0.10":   {helloOf("valkey", "8.0.10"), Bugs{KeepsLineBreaks: true, CrashesAtPiledReplies: true}},
 		"Valkey 8.0.11":   {helloOf("valkey", "8.0.11"), Bugs{KeepsLineBreaks: true}},
@@ -75,7 +75,7 @@ func TestBugsOfServersWithTLS(t *testing.T) {
 		"unknown":         {nil, Bugs{KeepsLineBreaks: true, HidesForgery: true, CutsPiledReplies: true, CrashesAtPiledReplies: true}},
 	} {
 		require.Equal(t, c.want, bugsOf(elementsOf(c.hello), true), name)
-		c.want.CutsPiledReplies, c.want.CrashesAtPiledReplies = false, false
+		c.want.CutsPiledReplies, c.want.CutsLongReplies, c.want.CrashesAtPiledReplies = false, false, false
 		require.Equal(t, c.want, bugsOf(elementsOf(c.hello), false), name)
 	}
 }

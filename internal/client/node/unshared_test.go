@@ -27,7 +27,7 @@ func TestLoopingCallersOfAFullPoolMeetTheirDeadlines(t *testing.T) {
 				time.Sleep(time.Duration(i) * trip / pool)
 				for range 50 {
 					ctx, cancel := context.WithTimeout(t.Context(), 3*trip+trip/4)
-					c, opening := p.Borrow(Unshared, Demand{})
+					c, opening, _ := p.borrow(Unshared, Demand{})
 					if opening != nil {
 						c, _ = opening.Wait(ctx)
 					}
@@ -52,7 +52,7 @@ func TestUnsharedConnectionsStayOpenIfTheirCallersHaveLeft(t *testing.T) {
 		n.setDial(func(context.Context) (net.Conn, error) { time.Sleep(50 * time.Millisecond); return n.accept(), nil })
 		p.connectTime.Note(50 * time.Millisecond)
 		for range 40 {
-			_, opening := p.Borrow(Unshared, Demand{})
+			_, opening, _ := p.borrow(Unshared, Demand{})
 			time.AfterFunc(time.Millisecond, opening.Leave)
 		}
 		time.Sleep(3 * surplusFor)

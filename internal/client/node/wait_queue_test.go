@@ -18,7 +18,7 @@ import (
 // checkOutAll asks for n connections, and returns how many callers have one after a while. The callers keep them.
 func checkOutAll(p *Pool, use Use, bytes, n int) (inUse int) {
 	for range n {
-		p.Borrow(use, Demand{Bytes: bytes})
+		p.borrow(use, Demand{Bytes: bytes})
 	}
 	time.Sleep(time.Second)
 	p.mu.Lock()
