@@ -42,6 +42,15 @@ func TestInfoTellsValkeyFromRedis72(t *testing.T) {
 	}
 }
 
+func TestCallsShareRecordsOnlyIfThatAvoidsAllBugs(t *testing.T) {
+	for server, want := range map[[2]string]bool{
+		{"redis", "7.0.15"}: true, {"redis", "8.0.2"}: true, {"valkey", "7.2.8"}: true,
+		{"valkey", "8.0.0"}: false, {"valkey", "8.0.2"}: false, {"valkey", "9.1.0"}: false, {"other", "1.0.0"}: false,
+	} {
+		require.Equal(t, want, bugsOf(elementsOf(helloOf(server[0], server[1])), true).AllowsSharedRecords(), server)
+	}
+}
+
 func TestManualNamesTheMendedValkeys(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/reference/servers.md")
 	require.NoError(t, err)
