@@ -42,6 +42,15 @@ func TestInfoTellsValkeyFromRedis72(t *testing.T) {
 	}
 }
 
+func TestCallsShareRecordsOnlyIfThatAvoidsAllBugs(t *testing.T) {
+	for server, want := range map[[2]string]bool{
+		{"redis", "7.0.15"}: true, {"redis", "8.0.2"}: true, {"valkey", "7.2.8"}: true,
+		{"valkey", "8.0.0"}: false, {"valkey", "8.0.2"}: false, {"valkey", "9.1.0"}: false, {"other", "1.0.0"}: false,
+	} {
+		require.Equal(t, want, bugsOf(elementsOf(helloOf(server[0], server[1])), true).AllowsSharedRecords(), server)
+	}
+}
+
 func TestManualNamesTheMendedValkeys(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/reference/servers.md")
 	require.NoError(t, err)
@@ -56,7 +65,7 @@ func TestBugsOfServersWithTLS(t *testing.T) {
 		"Redis 6.2":       {helloOf("redis", "6.2.14"), Bugs{}},
 		"Redis 7.0":       {helloOf("redis", "7.0.12"), Bugs{KeepsLineBreaks: true, CutsPiledReplies: true}},
 		"Redis 8.8":       {helloOf("redis", "8.8.0"), Bugs{KeepsLineBreaks: true, CutsPiledReplies: true}},
-		"Valkey 8.0.2":    {helloOf("valkey", "8.0.2"), Bugs{KeepsLineBreaks: true, CutsPiledReplies: true}},
+		"Valkey 8.0.2":    {helloOf("valkey", "8.0.2"), Bugs{KeepsLineBreaks: true, CutsPiledReplies: true, CutsLongReplies: true}},
 		"Valkey 8.0.3":    {helloOf("valkey", "8.0.3"), Bugs{KeepsLineBreaks: true, CrashesAtPiledReplies: true}},
 		"Valkey 8.0.10":   {helloOf("valkey", "8.0.10"), Bugs{KeepsLineBreaks: true, CrashesAtPiledReplies: true}},
 		"Valkey 8.0.11":   {helloOf("valkey", "8.0.11"), Bugs{KeepsLineBreaks: true}},
@@ -75,7 +84,7 @@ func TestBugsOfServersWithTLS(t *testing.T) {
 		"unknown":         {nil, Bugs{KeepsLineBreaks: true, HidesForgery: true, CutsPiledReplies: true, CrashesAtPiledReplies: true}},
 	} {
 		require.Equal(t, c.want, bugsOf(elementsOf(c.hello), true), name)
-		c.want.CutsPiledReplies, c.want.CrashesAtPiledReplies = false, false
+		c.want.CutsPiledReplies, c.want.CutsLongReplies, c.want.CrashesAtPiledReplies = false, false, false
 		require.Equal(t, c.want, bugsOf(elementsOf(c.hello), false), name)
 	}
 }
