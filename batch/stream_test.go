@@ -2,16 +2,20 @@ package batch_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/batch"
@@ -192,15 +196,17 @@ func TestOnlyAStreamThatReadsBeginsWithSmallWindows(t *testing.T) {
 }
 
 func TestStreamReadsLargeValuesKeyByKey(t *testing.T) {
-	x, keys, large := newFake(threeMasters(t)), make([]string, 20), strings.Repeat("v", 2000)
-	for i := range keys {
-		keys[i] = "{one slot}" + strconv.Itoa(i)
-		x.data[keys[i]] = large + keys[i]
-	}
-	for key, value := range batch.MGetSeq(t.Context(), x, slices.Values(keys), batch.WithWindow(10)) {
-		require.Equal(t, large+key, value.Data)
-	}
-	require.Equal(t, []int{1, 10}, []int{len(x.runs[0]), len(x.runs[1])})
+	synctest.Test(t, func(t *testing.T) { // in fake time, no input is slow
+		x, keys, large := newFake(threeMasters(t)), make([]string, 20), strings.Repeat("v", 2000)
+		for i := range keys {
+			keys[i] = "{one slot}" + strconv.Itoa(i)
+			x.data[keys[i]] = large + keys[i]
+		}
+		for key, value := range batch.MGetSeq(t.Context(), x, slices.Values(keys), batch.WithWindow(10)) {
+			require.Equal(t, large+key, value.Data)
+		}
+		require.Equal(t, []int{1, 10}, []int{len(x.runs[0]), len(x.runs[1])})
+	})
 }
 
 // The input can be a queue, whose items are lost if the loop ends at the first error.
@@ -229,7 +235,7 @@ func TestStreamTakesNoMoreInputOnceItsContextHasEnded(t *testing.T) {
 }
 
 func TestStreamDoesNotWaitForASlowInputToFillItsWindow(t *testing.T) {
-	for gap, wantWindows := range map[time.Duration]int{0: 1, time.Millisecond: 8} {
+	for gap, wantWindows := range map[time.Duration]int{0: 1, 990 * time.Microsecond: 20} {
 		synctest.Test(t, func(t *testing.T) {
 			x, windows, written := newFake(threeMasters(t)), 0, 0
 			slow := func(yield func(batch.Pair) bool) {
@@ -245,6 +251,124 @@ func TestStreamDoesNotWaitForASlowInputToFillItsWindow(t *testing.T) {
 			}
 			require.Equal(t, 2000, written)
 			require.Equal(t, wantWindows, windows, "a pair every %v", gap)
+		})
+	}
+}
+
+func (c *largeCall) setLatency(d time.Duration) {
+	for _, addr := range c.Addrs() {
+		require.NoError(c, c.Latency(addr, d))
+	}
+}
+
+// The input is the consumer of a queue that becomes quiet. It can pause while a window is loading, and more than once.
+func TestStreamSendsItsItemsWhileTheInputPauses(t *testing.T) {
+	for _, latency := range []time.Duration{0, 70 * time.Millisecond, time.Second} {
+		for _, burst := range []int{1, 10, 11, 25} {
+			runLargeCall(t, fmt.Sprint(latency, "/", burst), func(c *largeCall) {
+				c.setLatency(latency)
+				var given, got []string
+				bursts := func(yield func(batch.Pair) bool) {
+					for p := range somePairs(4 * burst) {
+						given = append(given, p.Key)
+						if !yield(p) {
+							return
+						}
+						if len(given)%burst == 0 {
+							require.GreaterOrEqual(c, len(got), len(given)-burst, "results from before the last pause")
+							time.Sleep(time.Minute)
+							require.EqualValues(c, len(given), c.client.Exists(c.Context(), given...).Val())
+						}
+					}
+				}
+				for key, err := range batch.MSetSeq(c.Context(), c.client, bursts, batch.WithWindow(10)) {
+					require.NoError(c, err)
+					got = append(got, key)
+				}
+				require.Equal(c, given, got)
+			})
+		}
+	}
+}
+
+// Items arrive just before, with and after the timer, and the loop is slow too. The last write of a key must win.
+func TestStreamKeepsItsOrderAtAnyPaceOfTheInput(t *testing.T) {
+	runLargeCall(t, "one key", func(c *largeCall) {
+		c.setLatency(25 * time.Millisecond)
+		random := rand.New(rand.NewPCG(1, 2))
+		pause := func() { time.Sleep(time.Duration(max(0, random.IntN(8)-3)) * 50 * time.Millisecond) }
+		const n = 500
+		input := func(yield func(batch.Pair) bool) {
+			for i := 0; i < n && yield(batch.Pair{Key: c.keys[i%3], Value: strconv.Itoa(i)}); i++ {
+				pause()
+			}
+		}
+		got := 0
+		for key, err := range batch.MSetSeq(c.Context(), c.client, input, batch.WithWindow(4)) {
+			require.NoError(c, err)
+			require.Equal(c, c.keys[got%3], key)
+			if got++; got%7 == 0 {
+				pause()
+			}
+		}
+		require.Equal(c, n, got)
+		require.Equal(c, []any{"498", "499", "497"}, c.client.MGet(c.Context(), c.keys[:3]...).Val())
+	})
+}
+
+func TestStreamSendsNothingAfterItHasEndedInAPause(t *testing.T) {
+	for name, end := range map[string]struct {
+		hookPanics, inputPanics, cancels bool
+		stored                           int64
+	}{
+		"the input panics": {inputPanics: true, stored: 3},
+		"a hook panics":    {hookPanics: true},
+		"cancelled":        {cancels: true, stored: 3},
+		"the loop is left": {stored: 3},
+	} {
+		runLargeCall(t, name, func(c *largeCall) {
+			ctx, cancel := context.WithCancel(c.Context())
+			defer cancel()
+			client := c.Client(c)
+			if end.hookPanics {
+				var once sync.Once
+				client.AddHook(pipelineHook(func(_ []redis.Cmder, send func() error) error {
+					once.Do(func() { panic("in a hook") })
+					return send()
+				}))
+			}
+			input := func(yield func(batch.Pair) bool) {
+				for i, key := range c.keys {
+					if i == 3 {
+						time.Sleep(time.Minute)
+					}
+					if i == 3 && end.cancels {
+						cancel()
+					}
+					if !yield(batch.Pair{Key: key, Value: "v"}) {
+						return
+					}
+					if i == 3 && end.inputPanics {
+						panic("in the input")
+					}
+				}
+			}
+			var last error
+			loop := func() {
+				for _, last = range batch.MSetSeq(ctx, client, input, batch.WithWindow(2)) {
+					if name == "the loop is left" {
+						break
+					}
+				}
+			}
+			if end.hookPanics || end.inputPanics {
+				require.Panics(c, loop)
+			} else {
+				loop()
+			}
+			require.Equal(c, end.cancels, errors.Is(last, context.Canceled))
+			time.Sleep(time.Minute)
+			require.Equal(c, end.stored, c.client.Exists(c.Context(), c.keys...).Val())
 		})
 	}
 }
