@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"unsafe"
 )
 
 // Unmarshal is json.Unmarshal, but fails if text that is not UTF-8 would become U+FFFD, or if an empty interface would round an
@@ -18,7 +19,11 @@ func Unmarshal(text string, pointer any) error {
 	if s.hasInterface {
 		opts = exactOptions
 	}
-	err := jsonv2.Unmarshal([]byte(text), pointer, opts)
+	data := unsafe.Slice(unsafe.StringData(text), len(text)) // package json only reads it
+	if s.exposesText {
+		data = []byte(text)
+	}
+	err := jsonv2.Unmarshal(data, pointer, opts)
 	if err != nil && hasInvalidText(text) && !replacesText(t.Elem(), text) {
 		err = jsonv2.Unmarshal([]byte(text), pointer, opts, jsontext.AllowInvalidUTF8(true))
 	}

@@ -17,6 +17,7 @@ import (
 	"reflect"
 	"strconv"
 	"sync"
+	"unsafe"
 )
 
 // An Error says what JSON would change. It names types and fields, but quotes no data.
@@ -50,7 +51,7 @@ func Marshal(pointer any) (string, error) {
 	if err := typed.find(reflect.ValueOf(pointer).Elem()); err != nil { // the encoder has proved that there is no cycle
 		return "", err
 	}
-	return string(data), nil
+	return unsafe.String(unsafe.SliceData(data), len(data)), nil // nothing else has these bytes
 }
 
 // A mode says how a value is decoded.

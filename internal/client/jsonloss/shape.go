@@ -1,11 +1,13 @@
 package jsonloss
 
 import (
+	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 )
 
 // A shape describes the JSON text of a type. A pointer has the shape of its target.
@@ -26,6 +28,7 @@ type shape struct {
 
 	// These also cover all that the type contains.
 	hasInterface, hasNamedInterface, hasStruct bool
+	exposesText                                bool // a method of the user can get a part of the text, and might change it
 }
 
 // A member is a field that JSON reads and writes.
@@ -63,6 +66,8 @@ func (s *shape) inherit(inner *shape) (changed bool) {
 		return false
 	}
 	changed = inner.hasInterface && !s.hasInterface || inner.hasNamedInterface && !s.hasNamedInterface || inner.hasStruct && !s.hasStruct
+	changed = changed || inner.exposesText && !s.exposesText
+	s.exposesText = s.exposesText || inner.exposesText
 	s.hasNamedInterface = s.hasNamedInterface || inner.hasNamedInterface
 	s.hasInterface, s.hasStruct = s.hasInterface || inner.hasInterface, s.hasStruct || inner.hasStruct
 	return changed
@@ -82,6 +87,7 @@ func (c shapeCompiler) shape(t reflect.Type) *shape {
 	c[t] = s
 	s.readsItself, s.writesItself = unmarshalsItself(reflect.PointerTo(t)), marshalsItself(reflect.PointerTo(t))
 	s.hasMethods = s.readsItself || s.writesItself
+	s.exposesText = exposesText(t)
 	switch kind := t.Kind(); {
 	case kind == reflect.Interface:
 		s.isInterface, s.hasInterface, s.hasNamedInterface = true, true, t.Name() != ""
@@ -97,6 +103,14 @@ func (c shapeCompiler) shape(t reflect.Type) *shape {
 	}
 	s.elementIsNeverNull = s.element != nil && s.kind != reflect.Struct && isNeverNull(t.Elem())
 	return s
+}
+
+// exposesText does not look at the members and elements of t.
+func exposesText(t reflect.Type) bool {
+	if t == reflect.TypeFor[time.Time]() || t == reflect.TypeFor[jsontext.Value]() {
+		return false
+	}
+	return t.Kind() == reflect.Interface || unmarshalsItself(reflect.PointerTo(t)) || (t.Kind() == reflect.Map && exposesText(withoutPointer(t.Key())))
 }
 
 func isNeverNull(t reflect.Type) bool {
@@ -115,7 +129,7 @@ func (c shapeCompiler) addMembers(s *shape, t reflect.Type) {
 		case asFallback:
 			s.hasFallback = true
 			if target := withoutPointer(f.Type); target.Kind() == reflect.Map {
-				s.element = c.shape(target.Elem())
+				s.element, s.exposesText = c.shape(target.Elem()), s.exposesText || exposesText(target)
 			}
 		}
 	}
