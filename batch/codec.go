@@ -51,18 +51,6 @@ func (StringCodec) Decode(data string, value *string) error {
 	return nil
 }
 
-// BytesCodec stores byte slices unchanged.
-type BytesCodec struct{}
-
-// Encode returns a copy of the value.
-func (BytesCodec) Encode(value []byte) (string, error) { return string(value), nil }
-
-// Decode stores a copy of the data, which the caller may modify.
-func (BytesCodec) Decode(data string, value *[]byte) error {
-	*value = []byte(data)
-	return nil
-}
-
 var errNilCodec = errors.New("nil codec: want one such as batch.JSONCodec")
 
 // A decodeError is the error of a key whose value was read, but does not fit the caller's type.

@@ -20,6 +20,10 @@ type replies struct {
 	ownMemory bool   // the bytes in `partial` have memory of their own
 	chunk     []byte // free memory for the next small replies
 
+	recycling Recycling
+	recycles  bool     // `recycling` covers the incomplete reply
+	spent     [][]byte // see RecycleAtReset
+
 	// largest and announced take the size of a reply from its length header, even if not all bytes have
 	// arrived yet. They ignore replies without memory of their own.
 	largest   int // size of the largest reply
@@ -64,13 +68,16 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 	missing = min(missing, math.MaxInt-have)
 	size := have + missing
 	own := needsOwnMemory(size, n)
+	if r.recycling != RecycleNone && !r.begun {
+		r.recycles = r.recycling.covers(resp.Kind(piece[0]))
+	}
 	switch {
 	case own:
 		r.largest, r.announced = max(r.largest, size), size
 		if missing == 0 {
 			r.announced = 0
 		}
-		if !r.begun && missing == 0 {
+		if !r.begun && missing == 0 && !r.recycles {
 			r.partial, r.ownMemory, piece = bytes.Clone(piece), true, nil // unlike make, this does not clear the memory first
 		}
 		r.makeRoom(len(piece), missing)
@@ -91,13 +98,7 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 		return
 	}
 	if r.blocks != nil {
-		blocks := append(r.blocks, r.partial)
-		r.partial = bytes.Join(blocks, nil)
-		for _, b := range blocks[1:] {
-			if cap(b) == spareSize {
-				spareBlocks.Put((*[spareSize]byte)(b[:spareSize]))
-			}
-		}
+		r.joinBlocks()
 	}
 	if n <= 1 && r.complete == nil {
 		r.complete = r.single[:0]
@@ -106,11 +107,34 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 		r.complete = append(make([][]byte, 0, n), r.complete...)
 	}
 	end := len(r.partial)
-	r.complete = append(r.complete, r.partial[:end:end])
+	if !r.recycles || !r.ownMemory { // Recycle needs the capacity
+		r.partial = r.partial[:end:end]
+	}
+	r.complete = append(r.complete, r.partial)
 	if r.inChunk {
 		r.chunk = r.chunk[end:]
 	}
 	r.dropPartial()
+}
+
+// joinBlocks moves all bytes of the reply to r.partial.
+func (r *replies) joinBlocks() {
+	blocks := append(r.blocks, r.partial)
+	if r.recycles {
+		r.partial = r.allocate(r.inBlocks + len(r.partial))
+		for _, b := range blocks {
+			r.partial = append(r.partial, b...)
+		}
+	} else {
+		r.partial = bytes.Join(blocks, nil) // unlike make, this does not clear the memory first
+	}
+	for i, b := range blocks {
+		if i > 0 && cap(b) == spareSize {
+			spareBlocks.Put((*[spareSize]byte)(b[:spareSize]))
+		} else {
+			r.discard(b)
+		}
+	}
 }
 
 // needsOwnMemory reports whether a reply of this size gets an allocation of its own, if its batch has n requests.
@@ -152,7 +176,9 @@ func (r *replies) makeRoom(n, missing int) {
 		size /= maxGrowth
 	}
 	size = max(size, 2*len(r.partial)) // an array may grow many times
-	r.partial, r.inChunk, r.ownMemory = append(make([]byte, 0, size), r.partial...), false, true
+	outgrown := r.partial
+	r.partial, r.inChunk, r.ownMemory = append(r.allocate(size), outgrown...), false, true
+	r.discard(outgrown)
 }
 
 // spareBlocks holds blocks of complete replies. Those of a dropped reply are not reused, because a read may still fill one.
@@ -163,7 +189,7 @@ func (r *replies) newBlock(n int) []byte {
 	if n <= spareSize && r.inBlocks < blockSize {
 		return spareBlocks.Get().(*[spareSize]byte)[:0]
 	}
-	return make([]byte, 0, max(n, blockSize))
+	return r.allocate(max(n, blockSize))
 }
 
 // dropPartial drops the incomplete reply.
@@ -173,6 +199,10 @@ func (r *replies) dropPartial() {
 
 // reset drops all replies, and keeps the memory that can be reused.
 func (r *replies) reset() {
+	for _, reply := range r.spent {
+		Recycle(reply)
+	}
+	r.spent, r.recycling, r.recycles = nil, RecycleNone, false
 	clear(r.complete)
 	if cap(r.complete) > maxKeptReplies {
 		r.complete = nil

@@ -208,6 +208,13 @@ var callsOfHandlers = map[string]func(ctx context.Context, h *handler) error{
 		_, done := batch.Do(ctx, h.client, []redis.Cmder{redis.NewCmd(ctx, h.text("incr"), h.text("bob"))})
 		return errors.Join(written, read, done)
 	},
+	"batch of byte slices": func(ctx context.Context, h *handler) error {
+		items := []batch.Item[[]byte]{{Key: "ann", Value: h.bytes(strings.Repeat("v", 100<<10))}, {Key: "bob", Value: h.bytes("2")}}
+		_, written := batch.MSetAs(ctx, h.client, batch.BytesCodec{}, items)
+		pool := batch.BytesCodec{Alloc: func(n int) []byte { return h.bytes(strings.Repeat("-", n)) }}
+		_, read := batch.MGetAs(ctx, h.client, pool, h.texts("ann", "bob"))
+		return errors.Join(written, read)
+	},
 	"script": func(ctx context.Context, h *handler) error {
 		const source = "return redis.error_reply('ERR no stock')"
 		sha, loaded := h.client.ScriptLoad(ctx, h.text(source)).Result()

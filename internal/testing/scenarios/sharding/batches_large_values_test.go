@@ -2,6 +2,7 @@ package sharding_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"runtime"
@@ -129,4 +130,46 @@ func leastAllocated(call func()) int {
 		least = min(least, int(after.TotalAlloc-before.TotalAlloc))
 	}
 	return least
+}
+
+func TestSized_ByteSlicesAllocateNoCopies(t *testing.T) {
+	integration.SkipWithRace(t, "the race detector drops buffers at random")
+	harness.Real(t, func(c *harness.Cluster) {
+		defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection empties the pools of buffers
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))  // and each CPU has a pool of its own
+		client, ctx := c.Connect(c.Direct), c.Context()
+		for _, shape := range []struct {
+			format     string
+			keys, size int
+		}{{"chunk:%d", 200, 16_000}, {"chunk:%d", 5, 1_000_000}, {"{one slot}%d", 200, 16_000}} {
+			memory := make([]byte, shape.size)
+			var keys []string
+			var items []batch.Item[[]byte]
+			for i := range shape.keys {
+				keys = append(keys, fmt.Sprintf(shape.format, i))
+				items = append(items, batch.Item[[]byte]{Key: keys[i], Value: memory, TTL: time.Hour})
+			}
+			check := func(name string, limit float64, call func() error) {
+				least := math.MaxInt
+				for range 3 { // how the bytes arrive decides which buffers an array needs
+					least = min(least, leastAllocated(func() { require.NoError(c.T, call()) }))
+				}
+				perByte := float64(least) / float64(shape.keys*shape.size)
+				c.T.Logf("%s of %+v: %.3f", name, shape, perByte)
+				require.Less(c.T, perByte, limit, "%s of %+v", name, shape)
+			}
+			read := func(codec batch.BytesCodec) func() error {
+				return func() error { _, err := batch.MGetAs(ctx, client, codec, keys); return err }
+			}
+			check("MSetAs", 0.1, func() error { _, err := batch.MSetAs(ctx, client, batch.BytesCodec{}, items); return err })
+			check("MGetAs", 1.1, read(batch.BytesCodec{}))
+			check("MGetAs with Alloc", 0.1, read(batch.BytesCodec{Alloc: func(int) []byte { return memory }}))
+			check("GetToBuffer", 0.1, func() (err error) {
+				for _, key := range keys {
+					err = errors.Join(err, client.GetToBuffer(ctx, key, memory).Err())
+				}
+				return err
+			})
+		}
+	})
 }
