@@ -54,6 +54,9 @@ var jobs = []job{
 
 	{name: "batch.MGetAs", run: mGetAs, small: fewKeys, large: manyKeys, unit: "keys"},
 	{name: "batch.MSetAs", run: mSetAs, small: fewKeys, large: manyKeys, unit: "keys"},
+	{name: "batch.MGetAs, bytes", run: mGetBytes, small: smallChunks, large: largeChunks, unit: "keys"},
+	{name: "batch.MGetAs, bytes into a pool", run: mGetIntoPool, small: smallChunks, large: largeChunks, unit: "keys"},
+	{name: "batch.MSetAs, bytes", run: mSetBytes, small: smallChunks, large: largeChunks, unit: "keys"},
 	{name: "batch.HMGetAs", run: hMGetAs, small: fewKeys, large: manyKeys, unit: "keys"},
 	{name: "batch.HSetAs", run: hSetAs, small: fewKeys, large: input{count: 5000, bytes: 64}, unit: "keys"},
 	{name: "batch.Transactions", run: transactions, small: fewKeys, large: input{count: 5000, bytes: 64}, unit: "keys"},
