@@ -64,6 +64,9 @@ func (e *exchange) submitFirstPart() error {
 // partEnds divides the requests: see laterParts.ends. It may return nil for a single part.
 func (e *exchange) partEnds() (ends []int) {
 	x := e.requestBatch
+	if e.pacedPart > 0 {
+		return []int{e.pacedPart, len(x.Ends)} // sendPacedPart divides the rest
+	}
 	if !x.Lockstep || len(e.items) == 1 || x.Size() <= conn.MaxRecord {
 		return nil
 	}
@@ -88,13 +91,19 @@ func (r *Router) sendLaterParts(ctx context.Context, e *exchange) {
 	graced, stop := withGrace(ctx)
 	defer stop()
 	whole := e.later.whole
-	for ends := e.later.ends; ; ends = ends[1:] {
+	for part := 0; ; part++ {
 		e.Conn.Reclaim(e.requestBatch)
 		whole.Collect(e.requestBatch)
-		if e.broken != nil || len(ends) == 0 {
+		if e.broken != nil || whole.Answered() == len(whole.Ends) {
 			break
 		}
-		if err := r.sendPart(ctx, graced, e, whole.NextPart(ends[0])); err != nil {
+		var err error
+		if e.pacedPart > 0 {
+			err = r.sendPacedPart(ctx, e, whole)
+		} else {
+			err = r.sendPart(ctx, graced, e, whole.NextPart(e.later.ends[part]))
+		}
+		if err != nil {
 			e.broken = err
 			break
 		}

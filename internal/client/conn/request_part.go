@@ -11,7 +11,7 @@ func (x *RequestBatch) NextPart(to int) *RequestBatch {
 	}
 	part := &RequestBatch{Block: x.Block, EndsSoon: x.EndsSoon, Deadline: x.Deadline, NeedsIdleCheck: x.NeedsIdleCheck}
 	part.PopsEnd, part.MayPop = min(max(0, x.PopsEnd-from), to-from), x.MayPop
-	part.Budget, part.Lockstep = x.Budget, x.Lockstep
+	part.Budget, part.Lockstep, part.OnlyReads = x.Budget, x.Lockstep, x.OnlyReads
 	if x.Budgets != nil {
 		part.Budgets = x.Budgets[from:to]
 	}
