@@ -58,7 +58,7 @@ func likelyBugs(snap *deployment.Snapshot, n *node.Node) node.Bugs {
 }
 
 // measureSlots estimates the size of the requests for each slot, and into how many parts they would be cut on one connection. It returns
-// nothing if they need no second part, or if a request may rely on all those before it, as WAIT and commands without keys do.
+// nothing if they need no second part, or if a request may rely on all those before it, as blocking commands and those without keys do.
 func (e *exchange) measureSlots() (bytesBySlot map[int]int, parts int) {
 	total, withData := 0, 0
 	for _, i := range e.items {
