@@ -55,7 +55,7 @@ func TestSlowServerGetsFewPopsAtOnce(t *testing.T) {
 				taken.Add(1)
 			}
 		})
-		require.LessOrEqual(t, int(taken.Load()), 2*tlsPool)
+		require.LessOrEqual(t, int(taken.Load()), tlsPool)
 		require.EqualValues(t, 1000-taken.Load(), q.LLen(t.Context(), "jobs").Val())
 	})
 }
