@@ -27,9 +27,9 @@ func TestHeavy_OverloadedNodeServesPopsThatShareRecordsAsAPoolDoes(t *testing.T)
 		for _, shares := range []bool{false, true} {
 			name, cfg := fmt.Sprint(c.cost, " x", c.factor, " shares=", shares), clustertest.Config{Standalone: true, TLS: clustertest.ValidCertificate}
 			withBusyRig(t, name, cfg, func(t *testing.T, r *busyRig) {
-				client := r.connect(func(o *slotmesh.Options) {
-					o.TLSConfig, o.PoolSize, o.DisableConnSharing = r.TLSConfig(), 20, !shares
-				})
+				options := &redis.Options{Addr: r.busy, Dialer: r.dial, TLSConfig: r.TLSConfig(), PoolSize: 20}
+				client := slotmesh.NewWith(options, func(o *slotmesh.Options) { o.DisableConnSharing = !shares })
+				defer client.Close()
 				require.NoError(t, client.RPush(t.Context(), busyKey, slices.Repeat([]any{"job"}, jobs)...).Err())
 				for range 5 {
 					burst(200, 0, func(ctx context.Context, _ int) error {
