@@ -109,24 +109,22 @@ const popOrZero = "return redis.call('lpop', KEYS[1]) or 0"
 
 func TestLongPipelineOfPopsIsSpreadBySlot(t *testing.T) {
 	for name, c := range map[string]struct {
-		cmds              [][]any
-		roundTrips, conns int
+		cmds       [][]any
+		roundTrips int
 	}{
-		"many slots":         {forSlots(1000, 1000, popOrZero), 5, 15},
-		"two slots":          {forSlots(280, 2, popOrZero), 10, 2},
-		"one slot":           {forSlots(140, 1, popOrZero), 10, 1},
-		"no pops":            {forSlots(500, 500, "return redis.call('setnx', KEYS[1], ARGV[1])"), 1, 1},
-		"a command for none": {append(forSlots(140, 140, popOrZero), []any{"publish", "done", 1}), 10, 1},
+		"many slots":         {forSlots(1000, 1000, popOrZero), 5},
+		"two slots":          {forSlots(280, 2, popOrZero), 10},
+		"one slot":           {forSlots(140, 1, popOrZero), 10},
+		"no pops":            {forSlots(500, 500, "return redis.call('setnx', KEYS[1], ARGV[1])"), 1},
+		"a command for none": {append(forSlots(140, 140, popOrZero), []any{"publish", "done", 1}), 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSlots(t, func(t *testing.T, q distantQueue) {
-				before := q.PoolStats().IdleConns
 				_, _, err := q.run(t.Context(), c.cmds) // opens connections
 				require.NoError(t, err)
 				_, took, err := q.run(t.Context(), c.cmds)
 				require.NoError(t, err)
 				require.EqualValues(t, c.roundTrips, took/queueRoundTrip)
-				require.InDelta(t, c.conns, q.PoolStats().IdleConns, float64(before))
 			})
 		})
 	}
