@@ -28,7 +28,7 @@ func (e *exchange) offerToShareRecord(bugs node.Bugs) {
 	mayForge := e.scripts && e.Node.Pool.IsolatesScripts()
 	isFinal := e.preamble == nil && e.requestBatch.Block == 0 // otherwise the requests depend on the connection, or on the wait for it
 	if isSmall && isFinal && !mayForge && bugs.AllowsSharedRecords() {
-		e.RecordBytes, e.RecordLane = size, e.Lane
+		e.RecordBytes, e.RecordKind = size, node.KindOfRecord(e.Lane, e.scripts)
 	}
 }
 

@@ -8,13 +8,18 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
-// A node builds all replies that it is asked for, even if its link can carry only a few of them before the deadline. So after a deadline
-// has ended a read of large values in the middle, the next such reads are paced: they borrow a connection, and ask in parts for what
-// can still arrive. A paced read that gets all its replies ends that.
+// A node builds all replies that it is asked for, even if its link can carry only a few of them before the deadline. So right after a
+// deadline has ended a read of large values in the middle, such reads are paced: they borrow a connection, and ask in parts for what can
+// still arrive. The link may have recovered, so a paced read must have the time for further round trips.
 
-// paceMargin is how many times more a part asks for than is expected to arrive. A part that ended in time would leave the link idle
-// for a round trip.
-const paceMargin = 2
+const (
+	// paceMargin is how many times more a part asks for than is expected to arrive. A part that ended in time would leave the link
+	// idle for a round trip.
+	paceMargin = 2
+
+	// tripsToPace is what a paced read needs on a link that has recovered: a dial, TLS, the handshake and two parts, and one for the values.
+	tripsToPace = 6
+)
 
 // fitting returns how many replies to ask for, if each takes `pace`.
 func fitting(pace time.Duration, deadline time.Time, most int) int {
@@ -24,25 +29,24 @@ func fitting(pace time.Duration, deadline time.Time, most int) int {
 	return int(min(max(1, paceMargin*(time.Until(deadline)/pace+1)), time.Duration(most)))
 }
 
-// planPace sets e.pacedPart if e has far more reads of large values than can arrive. The lane must be chosen.
+// planPace sets e.pacedPart if e has far more reads of large values than can arrive. The lane must be chosen. Reads that another
+// node can serve are not paced, because they must be able to leave a node that hangs.
 func (e *exchange) planPace() {
-	x := e.requestBatch
-	if !e.movable || x.Deadline.IsZero() || len(x.Ends) != len(e.items) || !e.mayLeaveLane() {
+	x, pace := e.requestBatch, e.Node.Pace.Get()
+	if pace == 0 || !e.movable || x.AnyNode || len(x.Ends) != len(e.items) || !e.mayLeaveLane() {
 		return
 	}
-	if n := fitting(time.Duration(e.Node.Pace.Load()), x.Deadline, len(e.items)); n < len(e.items) {
+	hasTime := !x.Deadline.IsZero() && time.Until(x.Deadline) >= tripsToPace*e.Node.Pool.Distance()
+	if n := fitting(pace, x.Deadline, len(e.items)); hasTime && n < len(e.items) {
 		e.pacedPart, e.alone = n, true
 	}
 }
 
-// notePace learns from a read that was paced or has not got all its replies.
+// notePace learns from a read that has not got all its replies.
 func (e *exchange) notePace(answered int) {
 	own, missing := e.requestBatch.Timing().Own, int64(len(e.items)-answered)
-	switch {
-	case e.broken == nil:
-		e.Node.Pace.Store(0)
-	case e.broken == context.DeadlineExceeded && e.movable && answered > 0 && own.Bytes/int64(answered)*missing > node.HugeBytes:
-		e.Node.Pace.Store(int64(own.Took) / int64(answered))
+	if e.broken == context.DeadlineExceeded && e.movable && answered > 0 && own.Bytes/int64(answered)*missing > node.HugeBytes {
+		e.Node.Pace.Set(own.Took / time.Duration(answered))
 	}
 }
 
@@ -51,6 +55,7 @@ func (r *Router) sendPacedPart(ctx context.Context, e *exchange, whole *conn.Req
 	if err := r.life.EndedByNow(ctx); err != nil {
 		return err
 	}
+	e.Node.Pace.Set(0) // a whole part has arrived, so the link is much faster than it was
 	before, answered := e.requestBatch, whole.Answered()
 	pace := before.Timing().Own.Took / time.Duration(before.Answered())
 	part := whole.NextPart(answered + fitting(pace, whole.Deadline, len(whole.Ends)-answered))

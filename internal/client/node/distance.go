@@ -88,3 +88,6 @@ func (p *Pool) isOverloaded() bool {
 	}
 	return busy > samples/2
 }
+
+// Distance returns the time of a round trip, or 0 if it is not known.
+func (p *Pool) Distance() time.Duration { return p.distance.Or(0) }

@@ -37,7 +37,7 @@ type Node struct {
 	Confirming    Stopwatch // runs while new connections wait for the Sentinels to confirm this master
 	Latency       Latency
 	Usual         UsualLatencies // only measured for reads that may be hedged
-	Pace          atomic.Int64   // nanoseconds for each large reply of the last read that its deadline has cut off, or 0
+	Pace          Pace
 	Moved, Asked  atomic.Int64   // MOVED and ASK redirections from this node that the client has followed
 	Faults        []atomic.Int64 // number of failed commands, indexed by kind of fault; the caller defines the kinds
 	avoidedUntil  atomic.Int64   // reads avoid the node until this Unix time, in nanoseconds; 0 if they do not avoid it

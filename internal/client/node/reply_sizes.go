@@ -1,6 +1,9 @@
 package node
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // A Size is the size class of a reply.
 type Size uint8
@@ -79,4 +82,26 @@ func (r *ReplySizes) Note(slot uint16, hash uint64, size Size) {
 	t := r.table.Load()
 	t.entries[uint16(hash)].Store(fingerprint(hash) | uint32(size))
 	t.slots[slot/32].Or(1 << (slot % 32))
+}
+
+// A Pace is the time that each large reply took in the last read that its deadline has cut off. It is safe for concurrent use.
+type Pace struct{ last atomic.Pointer[notedPace] }
+
+type notedPace struct {
+	perReply time.Duration
+	at       time.Time
+}
+
+// paceLasts is short, because a link that is still slow cuts off the next read, which notes the pace again.
+const paceLasts = time.Second
+
+// Set notes a pace. 0 forgets it.
+func (p *Pace) Set(perReply time.Duration) { p.last.Store(&notedPace{perReply, time.Now()}) }
+
+// Get returns the pace, or 0 if there is no recent one.
+func (p *Pace) Get() time.Duration {
+	if last := p.last.Load(); last != nil && time.Since(last.at) < paceLasts {
+		return last.perReply
+	}
+	return 0
 }

@@ -9,6 +9,17 @@ import (
 // joins a record that is still unwritten. Otherwise it borrows a connection and opens a record, together with the calls that wait
 // behind it. The last of them gives the connection back.
 
+// A RecordKind is equal for the calls that may share a record.
+type RecordKind uint8
+
+// KindOfRecord keeps the lanes apart, and scripts from other calls: a line break in the error of a script ends its connection.
+func KindOfRecord(lane Lane, hasScripts bool) RecordKind {
+	if hasScripts {
+		return RecordKind(TrackedLane + lane)
+	}
+	return RecordKind(lane)
+}
+
 // AllowsSharedRecords reports whether several calls in one TLS record meet none of the bugs.
 func (b Bugs) AllowsSharedRecords() bool {
 	return !b.CutsLongReplies && !b.CrashesAtPiledReplies && !b.HidesForgery
@@ -19,7 +30,7 @@ func (p *Pool) joinRecord(now time.Time, d Demand) *Conn {
 	if d.RecordBytes == 0 {
 		return nil
 	}
-	if c := p.records[d.RecordLane]; c != nil && p.join(now, c, d) {
+	if c := p.records[d.RecordKind]; c != nil && p.join(now, c, d) {
 		return c
 	}
 	return nil
@@ -49,7 +60,7 @@ func (p *Pool) openRecord(c *Conn, of checkout) (reserved bool) {
 	if !c.OpenRecord(of.since, credit) || !c.Reserve(of.RecordBytes) {
 		return false
 	}
-	p.records[of.RecordLane] = c
+	p.records[of.RecordKind] = c
 	return true
 }
 
@@ -58,7 +69,7 @@ func (p *Pool) fillRecord(now time.Time, c *Conn, callers *list.List) {
 	for q := p.queue(Unshared); callers.Len() > 0; {
 		o := q.nextOf(callers, now)
 		d := o.checkout.Demand
-		if d.RecordBytes == 0 || p.records[d.RecordLane] != c || !p.join(now, c, d) {
+		if d.RecordBytes == 0 || p.records[d.RecordKind] != c || !p.join(now, c, d) {
 			return
 		}
 		p.endWait(o)
@@ -74,9 +85,9 @@ func (p *Pool) leaveCheckout(c *Conn) (wasLast bool) {
 		p.queue(Unshared).joined--
 		return false
 	}
-	for lane := range p.records {
-		if p.records[lane] == c {
-			p.records[lane] = nil
+	for kind := range p.records {
+		if p.records[kind] == c {
+			p.records[kind] = nil
 		}
 	}
 	return true

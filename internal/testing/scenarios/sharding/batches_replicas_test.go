@@ -386,3 +386,15 @@ func TestWaitAtTheEndOfAPipelineCountsAtAllItsShards(t *testing.T) {
 		require.ErrorIs(t, err, slotmesh.ErrUnsupported)
 	})
 }
+
+func TestWaitOfAPipelineHasTheGraceOfAWrite(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, pipe := c.Within(50*time.Millisecond), c.Client.Pipeline()
+		pipe.Incr(ctx, harness.KeyOn(0, "a"))
+		pipe.Incr(ctx, harness.KeyOn(1, "b"))
+		wait := pipe.Do(ctx, "wait", 1, 80)
+		_, err := pipe.Exec(ctx)
+		require.NoError(t, err)
+		require.EqualValues(t, 0, wait.Val())
+	})
+}

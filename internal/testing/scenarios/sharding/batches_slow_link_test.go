@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/hashtag"
@@ -96,5 +97,35 @@ func TestNodeIsNotAskedForFarMoreThanItsLinkCanCarry(t *testing.T) {
 		require.Equal(t, 1, roundTrips(keys[:fitting]), "a call that fits")
 		roundTrips(keys) // finds that the link has recovered
 		require.Equal(t, 1, roundTrips(keys))
+	})
+}
+
+func TestOneSlowReadCostsADistantClientNoLaterOne(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		require.NoError(t, c.Faults.Latency(c.Masters()[0], linkDeadline/4))
+		c.Client = c.Connect()
+		keys := onSlowLink(c, 100, 100<<10)
+		c.OpenConnections(c.Client)
+		require.Less(t, arrivingInTime(c, keys), len(keys))
+		require.NoError(t, c.Faults.Bandwidth(c.Masters()[0], 0))
+		for range 3 {
+			time.Sleep(linkDeadline)
+			require.Equal(t, len(keys), arrivingInTime(c, keys))
+		}
+	})
+}
+
+func TestReadThatAnotherNodeCanServeIsSentWhole(t *testing.T) {
+	harness.Config{Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
+		keys := onSlowLink(c, 100, 100<<10)
+		c.Client = c.Connect(func(o *slotmesh.Options) { o.ReadFrom = slotmesh.PreferMaster })
+		asked := c.CountRequests(clustertest.Selector{Addr: c.Masters()[0], Command: "get"})
+		require.Less(t, arrivingInTime(c, keys), len(keys))
+		time.Sleep(linkDeadline)
+		before := asked.Hits()
+		require.NoError(t, c.Faults.Bandwidth(c.Masters()[0], 0))
+		require.NoError(t, c.Faults.Latency(c.Masters()[0], time.Second))
+		arrivingInTime(c, keys)
+		require.Equal(t, len(keys), asked.Hits()-before)
 	})
 }
