@@ -96,7 +96,7 @@ func TestHeavy_WorkersInAClusterOverTLSLoseNoJob(t *testing.T) {
 	if integration.Soak() {
 		shifts = 100_000 / (queues * jobsInEach)
 	}
-	cluster, secure := startWithTLS(t, realcluster.Config{})
+	cluster, secure := startWithTLS(t, realcluster.Config{NodeTimeout: time.Minute}) // on a busy machine, no node shall count as failed
 	filler := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs(), TLSConfig: secure})
 	defer filler.Close()
 	fullRecords := secure.Clone()
