@@ -43,8 +43,8 @@
 // iterate, and yield the keys in the order of the input. The input runs on your goroutine, up to two windows ahead: see
 // [WithWindow]. An empty input yields nothing, and a bad argument yields only an empty key with the error.
 //
-// If the input pauses, the keys that it has given are still sent. But your loop gets their results only when the input goes on
-// or ends, so the input must not wait for them.
+// If the input pauses, the keys that it has given are sent once the window before them has ended. But your loop gets their results
+// only when the input goes on or ends, so the input must not wait for them.
 //
 // If a key fails, the loop continues. Each window waits again for an unavailable node, so leave the loop or use
 // slotmesh.WithMaxWait. Leaving cancels the requests in flight and waits for them. Their writes might have run.

@@ -34,6 +34,10 @@ func (c *Conn) followDiscard(now time.Time) {
 	}
 	bytes -= d.bytes
 	took, replies := now.Sub(d.since), c.replies-d.replies
+	if sign := later(d.since, c.lastReply); c.inReply && now.After(c.overdueAt(sign, sign)) { // an array does not announce its size
+		c.leaveAbandoned(front)
+		return
+	}
 	if took < SlowAfter+c.opts.Distance.Get() || replies == 0 { // TCP delivers in bursts, a round trip apart
 		return
 	}

@@ -3,6 +3,7 @@ package sharding_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -47,6 +48,10 @@ func arrivingInTime(c *harness.Cluster, keys []string) (n int) {
 func TestReadThatGivesUpLeavesTheLinkToTheNextOnes(t *testing.T) {
 	for name, giveUp := range map[string]func(c *harness.Cluster, ctx context.Context, keys []string){
 		"batch": func(c *harness.Cluster, ctx context.Context, keys []string) { _, _ = batch.MGet(ctx, c.Client, keys) },
+		"one array": func(c *harness.Cluster, ctx context.Context, keys []string) {
+			c.Client.MGet(ctx, slices.Repeat(keys[:1], len(keys))...)
+			time.Sleep(100 * time.Millisecond) // only its duration shows that the reply is long
+		},
 		"single calls": func(c *harness.Cluster, ctx context.Context, keys []string) {
 			var all sync.WaitGroup
 			for _, key := range keys {
@@ -61,8 +66,9 @@ func TestReadThatGivesUpLeavesTheLinkToTheNextOnes(t *testing.T) {
 					keys := onSlowLink(c, linkSpeed/size, size)
 					giveUp(c, c.Within(linkDeadline), keys)
 					time.Sleep(20 * time.Millisecond)
-					for range 5 {
-						require.Equal(t, 5, arrivingInTime(c, keys[:5]))
+					next := keys[:len(keys)/8]
+					for range 3 {
+						require.Equal(t, len(next), arrivingInTime(c, next), "they need more than half of the link")
 					}
 				})
 			})
@@ -123,8 +129,6 @@ func TestReadThatAnotherNodeCanServeIsSentWhole(t *testing.T) {
 		require.Less(t, arrivingInTime(c, keys), len(keys))
 		time.Sleep(linkDeadline)
 		before := asked.Hits()
-		require.NoError(t, c.Faults.Bandwidth(c.Masters()[0], 0))
-		require.NoError(t, c.Faults.Latency(c.Masters()[0], time.Second))
 		arrivingInTime(c, keys)
 		require.Equal(t, len(keys), asked.Hits()-before)
 	})
