@@ -46,6 +46,45 @@ func TestCacheThatEvictsAnywayNeedsNoOption(t *testing.T) {
 	require.Greater(t, b.Info(first).Keys(), int64(300))
 }
 
+func TestHeavy_CacheThatHasRoomOnlyThroughANewShardCanShrinkAgain(t *testing.T) {
+	t.Parallel()
+	for name, isCache := range map[string]bool{"cache": true, "store that was full once": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := shape{Masters: 1, Spares: 1, Config: []string{"maxmemory 16mb", "maxmemory-policy allkeys-random", smallBacklog}}.Real(t)
+			ctx, client, first, second := t.Context(), b.Client(), b.Masters[0], b.Spares[0]
+			keys, value := testbed.Keys(20_000), noise(2000)
+			written := 0
+			writeUntil := func(done func() bool) {
+				for ; !done(); written += 50 {
+					pipe := client.Pipeline()
+					for _, key := range keys[written : written+50] {
+						pipe.Set(ctx, key, value, 0)
+					}
+					_, err := pipe.Exec(ctx)
+					require.NoError(t, err)
+				}
+			}
+			writeUntil(func() bool { return evicted(b) > 1000 })
+			if !isCache {
+				require.NoError(t, client.Del(ctx, keys[:written/2]...).Err())
+			}
+			b.Apply(b.Admin.AddNode(ctx, second, ""))
+			b.Apply(b.Admin.Reshard(ctx, second, firstSlots(4096), admin.MoveOptions{}))
+			writeUntil(func() bool { return b.Info(first).FreeMemory() < 1<<20 })
+			require.Positive(t, b.Info(first).FreeMemory())
+			require.Zero(t, b.Info(second).Int("evicted_keys"))
+
+			err := b.Try(b.Admin.RemoveNode(ctx, []string{second}, admin.MoveOptions{}))
+			if isCache {
+				require.NoError(t, err)
+			} else {
+				require.ErrorIs(t, err, admin.ErrNoMemory)
+			}
+		})
+	}
+}
+
 func TestKeysFitIntoTheMasterThatTheyCameFrom(t *testing.T) {
 	t.Parallel()
 	b := shape{Masters: 2, Config: []string{smallBacklog}}.Real(t)

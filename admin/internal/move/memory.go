@@ -23,10 +23,11 @@ type Evictions struct {
 }
 
 // NewEvictions judges the cluster before the move. Later, its masters may no longer look full.
-func NewEvictions(c *survey.Cluster, allowed bool) *Evictions {
+func NewEvictions(ctx context.Context, c *survey.Cluster, allowed bool) *Evictions {
 	e := &Evictions{allowed: allowed, caches: map[string]bool{}, counted: c}
+	relief := c.Relief(ctx)
 	for _, master := range c.Masters() {
-		if c.EvictsAnyway(master) {
+		if c.EvictsAnyway(master, relief) {
 			for _, id := range c.ShardOf(master) {
 				e.caches[id] = true
 			}

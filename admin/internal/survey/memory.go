@@ -1,10 +1,13 @@
 package survey
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/slotmesh/slotmesh/hashtag"
 )
 
 // SessionBytes covers what a server allocates for an operation that reads no value: three connections, and a histogram of
@@ -27,7 +30,9 @@ func (i Info) Headroom() int64 { return i.below(100) }
 
 // FreeMemory returns how many more bytes the node can store before it reaches 90 % of maxmemory. The last 10 % is a
 // reserve for buffers and for errors in size estimates.
-func (i Info) FreeMemory() int64 { return i.below(90) }
+func (i Info) FreeMemory() int64 { return i.below(fullPercent) }
+
+const fullPercent = 90
 
 // Room returns how many bytes of keys the node may receive before it is asked again. The last 1 % of maxmemory stays free
 // for clients. A node that would evict keys also keeps memory for the operation's connections, and near its limit takes only
@@ -61,13 +66,21 @@ func (i Info) CanEvict() bool {
 func (i Info) HasEvicted() bool {
 	limit := i.Int("maxmemory")
 	wasFull := limit > 0 && i.Int("used_memory_peak") >= limit/100*99
-	perKey := (i.Int("used_memory") - i.Int("used_memory_startup")) / max(1, i.Keys())
-	return wasFull && i.HasEvictionPolicy() && i.Int("evicted_keys")-1 > SessionBytes/max(1, perKey)
+	return wasFull && i.HasEvictionPolicy() && i.Int("evicted_keys")-1 > SessionBytes/max(1, i.bytesPerKey())
+}
+
+func (i Info) bytesPerKey() int64 {
+	return (i.Int("used_memory") - i.Int("used_memory_startup")) / max(1, i.Keys())
 }
 
 // Evicts reports whether the node is a cache that evicts keys in its ordinary work. The counters cover its whole life, so it must
 // still be full: one incident in its past does not make it a cache. Nor is it one if its policy protects some of its keys.
-func (i Info) Evicts() bool { return i.HasEvicted() && i.FreeMemory() == 0 && i.mayEvictAll() }
+func (i Info) Evicts() bool { return i.evictsWith(0) }
+
+// evictsWith is like Evicts for the node with `more` bytes of keys.
+func (i Info) evictsWith(more int64) bool {
+	return i.HasEvicted() && i.FreeMemory() <= more && i.mayEvictAll()
+}
 
 func (i Info) mayEvictAll() bool {
 	hasDurableKeys := func(db int) bool {
@@ -78,20 +91,49 @@ func (i Info) mayEvictAll() bool {
 	return i.HasEvictionPolicy() && !(isVolatile && slices.ContainsFunc(i.Databases(), hasDurableKeys))
 }
 
-// EvictsAnyway reports whether evictions are part of the ordinary work of the master n.
+// EvictsAnyway reports whether evictions are part of the ordinary work of the master n. `relief` is the result of Relief, or 0.
 //
 // A master that was just added, promoted or restarted has evicted nothing yet. But the hash spreads the same kinds of
-// keys over all shards, so such a master counts as a cache if at least half of the shards evict.
-func (c *Cluster) EvictsAnyway(n *Node) bool {
+// keys over all shards, so such a master counts as a cache if at least half of the shards evict, or would without the relief.
+func (c *Cluster) EvictsAnyway(n *Node, relief int64) bool {
 	if !n.Info.mayEvictAll() || n.Info.Int("maxmemory") == 0 {
 		return false
 	}
-	evicts := func(n *Node) bool { return n.Info.Evicts() }
+	evicts := func(n *Node) bool { return n.Info.evictsWith(relief) }
 	masters, evicting := c.Serving(), 0
 	for _, master := range masters {
 		if evicts(master) || slices.ContainsFunc(c.Replicas(master), evicts) { // a replica may be the former master
 			evicting++
 		}
 	}
-	return evicts(n) || (evicting > 0 && 2*evicting >= len(masters))
+	return n.Info.Evicts() || (evicting > 0 && 2*evicting >= len(masters))
+}
+
+// Relief estimates how many bytes each of the older masters has given to the masters that were added while the cluster was full.
+// A cache has this much room until its clients have filled it again. An added master has received keys, and has never evicted any.
+func (c *Cluster) Relief(ctx context.Context) int64 {
+	if !slices.ContainsFunc(c.Up(), func(n *Node) bool { return n.Info.HasEvicted() }) {
+		return 0
+	}
+	var movedBytes, movedSlots, older, olderCapacity int64
+	for _, n := range c.Serving() {
+		var received int64
+		if !n.Info.HasEvicted() {
+			if now, err := n.WithCounters(ctx); err == nil { // without the number, a move refuses more
+				received = min(now.Info.Calls("restore-asking"), now.Info.Keys())
+			}
+		}
+		if received > 0 {
+			movedBytes += received * n.Info.bytesPerKey()
+			movedSlots += int64(len(c.SlotsOf(n)))
+		} else {
+			older++
+			olderCapacity += n.Info.Int("maxmemory")*fullPercent/100 - n.Info.Int("used_memory_startup")
+		}
+	}
+	// The moved slots are a sample of what the cluster held at that time.
+	if wasFull := movedBytes/max(1, movedSlots)*hashtag.Slots >= olderCapacity; !wasFull {
+		return 0
+	}
+	return movedBytes / max(1, older)
 }
