@@ -41,7 +41,7 @@
 //   - "min-replicas": a master would have too few replicas to accept writes.
 //   - "no-password": a node needs no login, while others do.
 //   - "incomplete": a backup lacks keys, or seems to, or the source of an import has an unfinished restore.
-//   - "empty-shard": a shard has far fewer keys than its slots suggest. Backup sees that only while it runs.
+//   - "empty-shard": a shard has far fewer keys than its slots or its last backup suggest. Backup sees that only while it runs.
 //   - "moving-slots": a failover could delete the keys of slots that are moving.
 //   - "libraries": a function library would be replaced with other code, or not be copied.
 //   - "idmp": restored streams would forget the IDs of XADD IDMP.

@@ -19,7 +19,7 @@ func commands(c *survey.Cluster, f Finding) []string {
 			seeds = append(seeds, n.Dialed())
 		}
 	}
-	words := []string{"{cluster}", "-addrs " + shell.Word(strings.Join(seeds, ","))}
+	words := []string{"{cluster}", addrsFlag(seeds), "{backup}", "BACKUP"}
 	if len(f.Slots) > 0 {
 		words = append(words, "{slots}", slotset.Format(f.Slots))
 	}
@@ -32,3 +32,14 @@ func commands(c *survey.Cluster, f Finding) []string {
 	}
 	return advice.Commands(f.Remedy, strings.NewReplacer(words...))
 }
+
+// Commands returns the commands that an error or a warning of this package advises, in the form of [Finding.Commands]. It
+// leaves out a command if the message lacks one of its arguments.
+func (a *Admin) Commands(message string) []string {
+	if len(a.opts.Addrs) == 0 {
+		return nil
+	}
+	return advice.Commands(quoted.ReplaceAllString(message, `""`), strings.NewReplacer("{cluster}", addrsFlag(a.opts.Addrs), "{health}", "ops health"))
+}
+
+func addrsFlag(seeds []string) string { return "-addrs " + shell.Word(strings.Join(seeds, ",")) }

@@ -33,6 +33,38 @@ func TestImportRefusesAnUnfinishedRestoreAndNeverCopiesItsMarker(t *testing.T) {
 	})
 }
 
+func TestImportThatReplacesAllKeysEndsAnUnfinishedRestore(t *testing.T) {
+	shape{Masters: 1}.Run(t, func(b *bed) {
+		source := b.Another(shape{Masters: 1})
+		source.Fill([]string{"some"})
+		b.Do(b.Masters[0], "SET", "slotmesh:restore", "id")
+		unfinishedAfter := func(opts admin.ImportOptions) bool {
+			b.Apply(b.Admin.Import(b.Context(), source.ClientOptions(), opts))
+			return testbed.Finds(b.Health(), "unfinished-restore")
+		}
+		require.True(b, unfinishedAfter(admin.ImportOptions{}))
+		require.True(b, unfinishedAfter(admin.ImportOptions{DeleteExtra: true, Match: "s*"}))
+		require.False(b, unfinishedAfter(admin.ImportOptions{DeleteExtra: true}))
+	})
+}
+
+func TestCopyThatIsAboutToExpireIsNotExtra(t *testing.T) {
+	shape{Masters: 1}.Run(t, func(b *bed) {
+		ctx, source, target := b.Context(), b.Another(shape{Masters: 1}), b.Masters[0]
+		source.Fill([]string{"both"})
+		b.Fill([]string{"both"})
+		b.Do(target, "SET", "expiring", 1, "EX", 9)
+		b.Do(target, "SET", "extra", 1, "EX", 3600)
+		b.Do(target, "HSET", "hash", "field", 1)
+		var found *admin.DifferenceError
+		require.ErrorAs(b, b.Try(b.Admin.Import(ctx, source.ClientOptions(), admin.ImportOptions{CompareOnly: true})), &found)
+		require.EqualValues(b, 2, found.Extra)
+
+		b.Apply(b.Admin.Import(ctx, source.ClientOptions(), admin.ImportOptions{DeleteExtra: true}))
+		require.EqualValues(b, 1, b.Do(target, "DBSIZE"), "clients may have deleted the expiring key")
+	})
+}
+
 func TestFieldsThatExpireDuringAnImportAreNoDifference(t *testing.T) {
 	realcluster.RequireAtLeast(t, realcluster.Redis(7, 4), realcluster.Valkey(9, 0))
 	t.Parallel()
@@ -49,6 +81,8 @@ func TestFieldsThatExpireDuringAnImportAreNoDifference(t *testing.T) {
 	require.Equal(t, "1", b.Do(b.Masters[0], "HGET", "hash1", "lasting"))
 
 	b.Do(b.Masters[0], "HDEL", "hash2", "expiring")
+	b.Do(b.Masters[0], "HSET", "late", "expiring", 1)
+	b.Do(b.Masters[0], "HEXPIRE", "late", 9, "FIELDS", 1, "expiring")
 	var found *admin.DifferenceError
 	require.ErrorAs(t, b.Try(b.Admin.Import(ctx, source.ClientOptions(), admin.ImportOptions{CompareOnly: true})), &found)
 	require.Equal(t, admin.DifferenceError{Missing: 1, Example: "hash2"}, *found)

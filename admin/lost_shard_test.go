@@ -171,6 +171,94 @@ func TestBackupTellsAnEmptiedShardFromOneThatHasAlwaysBeenEmpty(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func awaitService(b *bed) {
+	b.AwaitHealth(func(h *admin.Health) bool { return !testbed.Finds(h, "cluster-down", "master-unreachable") })
+}
+
+// restartWithFiles restarts a master that saves its keys first, unless it has an append-only file.
+func restartWithFiles(b *bed, addr string) {
+	if b.Info(addr)["aof_enabled"] != "1" {
+		b.Await(func() error { // the fork of a backup can outlast its transfer
+			_, err := b.Server(addr).Do(b.Context(), addr, "SAVE")
+			return err
+		})
+	}
+	restarter(b, addr)()
+}
+
+var appendAlways = []string{"appendonly yes", "appendfsync always"}
+
+func TestBackupComparesAnEmptyShardWithTheLastBackup(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2)) // Redis 6.2 does not say what it has loaded
+	t.Parallel()
+	keys := testbed.KeysIn(1, 20)
+	restartEmpty := func(b *bed) { require.NoError(b, b.RestartEmpty(b.Masters[0])) }
+	drain := func(b *bed) { require.NoError(b, b.Client().Del(b.Context(), keys...).Err()) }
+	drainAndRestart := func(b *bed) { drain(b); restartWithFiles(b, b.Masters[0]) }
+	for name, c := range map[string]struct {
+		config []string
+		expire bool
+		event  func(*bed)
+		lost   bool
+	}{
+		"flushed":                   {event: func(b *bed) { b.Do(b.Masters[0], "FLUSHALL") }, lost: true},
+		"restarted empty":           {event: restartEmpty, lost: true},
+		"append-only file is lost":  {config: appendAlways, event: restartEmpty, lost: true},
+		"drained":                   {event: drain},
+		"drained, saved, restarted": {event: drainAndRestart},
+		"drained, and replayed":     {config: appendAlways, event: drainAndRestart},
+		"keys may have expired":     {expire: true, event: restartEmpty},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, parent := shape{Masters: 1, Config: c.config}.Real(t), t.TempDir()
+			backUp := func(name string, accepted ...string) error {
+				plan, err := b.Admin.Backup(t.Context(), filepath.Join(parent, name), admin.BackupOptions{})
+				require.NoError(t, err)
+				plan.Accept(accepted...)
+				return plan.Run(t.Context(), nil)
+			}
+			b.Do(b.Masters[0], "FLUSHALL")
+			b.Fill(keys)
+			for i := 0; c.expire && i < len(keys); i++ {
+				b.Do(b.Masters[0], "EXPIRE", keys[i], 3600)
+			}
+			require.NoError(t, backUp("before"))
+			c.event(b)
+			awaitService(b)
+			if c.lost {
+				require.ErrorContains(t, backUp("first"), `had 20 in the backup "before"`)
+				require.ErrorIs(t, backUp("second"), admin.ErrDataAtRisk)
+				require.NoError(t, backUp("accepted", "empty-shard"))
+			}
+			require.NoError(t, backUp("last"))
+		})
+	}
+}
+
+func TestRestoreOfSlotsTellsARestartWithFilesFromOneWithout(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2))
+	t.Parallel()
+	for name, config := range map[string][]string{"snapshot": nil, "append-only file": appendAlways} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, keys := shape{Masters: 1, Config: config}.Real(t), testbed.KeysIn(100, 20)
+			ctx, master, opts := t.Context(), b.Masters[0], admin.RestoreOptions{Slots: firstSlots(100)}
+			b.Fill(keys)
+			backup := []string{backupOf(b, func() { require.NoError(t, b.Client().Del(ctx, keys[100:]...).Err()) })}
+			restartWithFiles(b, master)
+			awaitService(b)
+			require.ErrorContains(t, b.Try(b.Admin.RestoreWith(ctx, backup, opts)), `Accept "deleted-keys"`)
+
+			require.NoError(t, b.RestartEmpty(master))
+			awaitService(b)
+			b.Fill(keys[:100])
+			b.Apply(b.Admin.RestoreWith(ctx, backup, opts))
+			b.RequireKeys(keys)
+		})
+	}
+}
+
 func TestRestoreOfSlotsRefusesThoseOfAShardThatHasAdoptedTheLostOnes(t *testing.T) {
 	shape{Masters: 3, NodeTimeout: time.Second}.Run(t, func(b *bed) {
 		ctx, lost, deleted := b.Context(), testbed.KeysIn(3, 1), testbed.Key(5500, 0)

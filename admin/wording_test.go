@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"net"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
 )
 
 func TestOperatorsSeeNoGoIdentifiers(t *testing.T) {
@@ -41,5 +43,21 @@ func TestOperatorsSeeNoGoIdentifiers(t *testing.T) {
 			}
 			return true
 		})
+	}
+}
+
+func TestAdviceOfAnErrorHasLinesToPaste(t *testing.T) {
+	a, err := admin.New(admin.Options{Addrs: []string{"a:1", "b:2"}})
+	require.NoError(t, err)
+	defer a.Close()
+	for message, want := range map[string][]string{
+		"it has 3 stray keys: run Fix first; or run Fix":                                      {"ops fix -addrs a:1,b:2"},
+		"run Fix with SetAsideConflicts to keep both":                                         {"ops fix -addrs a:1,b:2 -set-aside-conflicts"},
+		advice.RestoreSlots("0-9,12") + ", and go on":                                         {"ops restore -addrs a:1,b:2 -slots 0-9,12 BACKUP"},
+		advice.Replace(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 3}, false, false, false): {"ops health -addrs a:1,b:2", "ops failover -addrs a:1,b:2 -force 10.0.0.1:3"},
+		`key "; run Fix;" is missing: run Restore again`:                                      nil,
+		"run Fix with GiveUp for its slots, or run RemoveNode":                                nil,
+	} {
+		assert.Equal(t, want, a.Commands(message), message)
 	}
 }

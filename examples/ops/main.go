@@ -203,6 +203,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		text += " (interrupted)"
 	}
 	fmt.Fprintln(stderr, "ops:", strings.TrimPrefix(text, "admin: "))
+	s.printCommands(err.Error())
 	if s.json {
 		_ = s.print(map[string]string{"error": text})
 	}

@@ -45,6 +45,24 @@ func opsAt(t *testing.T, addr string) func(code int, args ...string) string {
 	}
 }
 
+func TestErrorEndsWithItsRemedyAsALineToPaste(t *testing.T) {
+	t.Parallel()
+	c := clustertest.Start(t, clustertest.Config{Masters: 2})
+	source, target := c.Addrs()[0], c.Addrs()[1]
+	id, err := c.Do(t.Context(), source, "CLUSTER", "MYID")
+	require.NoError(t, err)
+	_, err = c.Do(t.Context(), target, "CLUSTER", "SETSLOT", 0, "IMPORTING", id)
+	require.NoError(t, err)
+	backup := []string{"backup", "-yes", "-addrs", source, "-timeout", "1m", t.TempDir()}
+
+	var out strings.Builder
+	require.Equal(t, exitFailed, run(t.Context(), backup, io.Discard, &out))
+	_, line, found := strings.Cut(out.String(), "\n    ops ")
+	require.True(t, found, &out)
+	require.Equal(t, exitOK, run(t.Context(), append(strings.Fields(line), "-yes"), &out, &out), &out)
+	require.Equal(t, exitOK, run(t.Context(), backup, &out, &out), &out)
+}
+
 func TestCommandsAndExitCodes(t *testing.T) {
 	t.Parallel()
 	c, source := clustertest.Start(t, clustertest.Config{Elect: true}), clustertest.Start(t, clustertest.Config{Masters: 1})

@@ -56,6 +56,7 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 		for i, step := range plan.Steps {
 			plan.Steps[i].Text = admin.ForOperators(step.Text)
 		}
+		warnings := strings.Join(plan.Warnings, "; ")
 		reword(plan.Warnings)
 		for i, danger := range plan.Dangers {
 			plan.Dangers[i].Text = admin.ForOperators(danger.Text)
@@ -65,6 +66,7 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 			return err
 		}
 		if !*yes {
+			s.printCommands(warnings)
 			fmt.Fprintln(s.stderr, "Nothing was changed. Add -yes to run this plan.")
 			return nil
 		}
@@ -81,6 +83,16 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 			last += ": " + bar.checked
 		}
 		return s.table(map[string]bool{"finished": true}, func(w io.Writer) { fmt.Fprintln(w, last) })
+	}
+}
+
+// printCommands prints the commands that a message of package admin advises, as lines to paste.
+func (s *session) printCommands(message string) {
+	if s.admin == nil {
+		return
+	}
+	for _, line := range s.admin.Commands(message) {
+		fmt.Fprintln(s.stderr, "    "+s.connection.withLogin(line))
 	}
 }
 

@@ -2,26 +2,30 @@ package advice
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/shared/shell"
 )
 
 // commandLines has the line for each phrase of a remedy. $1 is the group of the phrase as one word, and $* as several.
-// {node}, {server} and {slots} stand for the subject of the finding. No line has -yes or stops a node, because it can be
-// pasted out of turn.
+// {node}, {server} and {slots} stand for the subject of a finding, and {backup} for the backup of an unfinished restore. {health} is
+// "ops health", unless that command prints the line. No line has -yes or stops a node, because it can be pasted out of turn.
 var commandLines = []struct {
 	phrase *regexp.Regexp
 	line   string
 }{
-	{regexp.MustCompile(`run Fix(?:$|[,;])`), "ops fix {cluster}"},
-	{regexp.MustCompile(`add SetAsideStrays`), "ops fix {cluster} -set-aside-strays"},
+	{regexp.MustCompile(`run Health(?:$|[,;])|that Health lists`), "{health} {cluster}"},
+	{regexp.MustCompile(`run Fix(?:$|[,;]| first)`), "ops fix {cluster}"},
+	{regexp.MustCompile(`(?:add|Fix with) SetAsideStrays`), "ops fix {cluster} -set-aside-strays"},
+	{regexp.MustCompile(`Fix with SetAsideConflicts`), "ops fix {cluster} -set-aside-conflicts"},
 	{regexp.MustCompile(`Fix with GiveUp`), "ops fix {cluster} -give-up {slots}"},
 	{regexp.MustCompile(`ForceFailover for (\S+:\d+)`), "ops failover {cluster} -force $1"},
 	{regexp.MustCompile(`ForceFailover with Takeover for (\S+:\d+)`), "ops failover {cluster} -takeover $1"},
 	{regexp.MustCompile(` Failover for (\S+:\d+)`), "ops failover {cluster} $1"},
 	{regexp.MustCompile(`run Backup`), "ops backup {cluster} NEW_DIRECTORY"},
-	{regexp.MustCompile(`run Restore again`), "ops restore {cluster} BACKUP"},
+	{regexp.MustCompile(`run Restore again`), "ops restore {cluster} {backup}"},
+	{regexp.MustCompile(`run Restore with Slots (\d+(?:[-,]\d+)*)`), "ops restore {cluster} -slots $1 BACKUP"},
 	{regexp.MustCompile(` Rebalance`), "ops rebalance {cluster}"},
 	{regexp.MustCompile(` RemoveNode`), "ops remove {cluster} {node}"},
 	{regexp.MustCompile(`AddNode with (?:a new node as a replica|a replica|another one)`), "ops add {cluster} -replica-of {node} NEW_NODE"},
@@ -44,7 +48,7 @@ func Commands(remedy string, subject *strings.Replacer) (lines []string) {
 		}
 	}
 	for _, line := range byPosition {
-		if line != "" && !strings.Contains(line, "{") {
+		if line != "" && !strings.Contains(line, "{") && !slices.Contains(lines, line) {
 			lines = append(lines, line)
 		}
 	}

@@ -153,6 +153,8 @@ type Shard struct {
 
 	RunID      string `json:"run_id,omitempty"`      // of the master
 	Migrates   int64  `json:"migrates,omitempty"`    // how often that process had run MIGRATE
+	Flushes    int64  `json:"flushes,omitempty"`     // how often it had run FLUSHALL or FLUSHDB
+	Lasting    int64  `json:"lasting,omitempty"`     // how many of its keys could not expire
 	CacheBytes int64  `json:"cache_bytes,omitempty"` // its maxmemory, if it was a cache that evicts keys anyway
 
 	AppendOnly string    `json:"-"` // for a plain file: an append-only file beside it

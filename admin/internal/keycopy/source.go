@@ -128,9 +128,14 @@ func (s Servers) CheckCurrent() error {
 	return nil
 }
 
-// SourceUnfinished reports whether the source shows an unfinished restore. A user may lack the permission to see that.
+// SourceUnfinished reports whether the source shows an unfinished restore.
 func (im *Import) SourceUnfinished(ctx context.Context) (bool, error) {
-	missing, err := im.SourceZero.missing(ctx, []string{markerKey})
+	return im.SourceZero.hasMarker(ctx)
+}
+
+// hasMarker reports whether markerKey exists. A user may lack the permission to see that.
+func (s Store) hasMarker(ctx context.Context) (bool, error) {
+	missing, err := s.missing(ctx, []string{markerKey})
 	if unavailable(err) {
 		return false, nil
 	}
