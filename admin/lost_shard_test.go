@@ -246,8 +246,10 @@ func TestRestoreOfSlotsTellsARestartWithFilesFromOneWithout(t *testing.T) {
 			ctx, master, opts := t.Context(), b.Masters[0], admin.RestoreOptions{Slots: firstSlots(100)}
 			b.Fill(keys)
 			backup := []string{backupOf(b, func() { require.NoError(t, b.Client().Del(ctx, keys[100:]...).Err()) })}
-			restartWithFiles(b, master)
-			awaitService(b)
+			for range 2 { // after one restart, the master can still know the replication ID of the backup
+				restartWithFiles(b, master)
+				awaitService(b)
+			}
 			require.ErrorContains(t, b.Try(b.Admin.RestoreWith(ctx, backup, opts)), `Accept "deleted-keys"`)
 
 			require.NoError(t, b.RestartEmpty(master))

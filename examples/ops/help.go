@@ -43,7 +43,7 @@ var manuals = map[string]manual{
 // dangers says what each name for -accept stands for.
 var dangers = map[string]string{
 	"deleted-keys": "keys that clients have deleted would come back",
-	"empty-shard":  "a shard has far fewer keys than its slots suggest",
+	"empty-shard":  "a shard has far fewer keys than its slots or its last backup suggest",
 	"empty-source": "the source has no keys",
 	"foreign-keys": "the replica has copied another server",
 	"idmp":         "streams would forget the IDs of XADD IDMP",
