@@ -47,7 +47,7 @@ func opsAt(t *testing.T, addr string) func(code int, args ...string) string {
 
 func TestErrorEndsWithItsRemedyAsALineToPaste(t *testing.T) {
 	t.Parallel()
-	c := clustertest.Start(t, clustertest.Config{Masters: 2})
+	c := clustertest.Start(t, clustertest.Config{Masters: 2, Elect: true})
 	source, target := c.Addrs()[0], c.Addrs()[1]
 	id, err := c.Do(t.Context(), source, "CLUSTER", "MYID")
 	require.NoError(t, err)

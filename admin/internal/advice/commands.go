@@ -17,7 +17,7 @@ var commandLines = []struct {
 }{
 	{regexp.MustCompile(`run Health(?:$|[,;])|that Health lists`), "{health} {cluster}"},
 	{regexp.MustCompile(`run Fix(?:$|[,;]| first)`), "ops fix {cluster}"},
-	{regexp.MustCompile(`(?:add|Fix with) SetAsideStrays`), "ops fix {cluster} -set-aside-strays"},
+	{regexp.MustCompile(`(?:add|run Fix with) SetAsideStrays`), "ops fix {cluster} -set-aside-strays"},
 	{regexp.MustCompile(`Fix with SetAsideConflicts`), "ops fix {cluster} -set-aside-conflicts"},
 	{regexp.MustCompile(`Fix with GiveUp`), "ops fix {cluster} -give-up {slots}"},
 	{regexp.MustCompile(`ForceFailover for (\S+:\d+)`), "ops failover {cluster} -force $1"},
