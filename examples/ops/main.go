@@ -202,8 +202,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if ctx.Err() != nil && !strings.Contains(text, "interrupted") {
 		text += " (interrupted)"
 	}
+	s.printCommands("the error below", err.Error()) // scripts take the last line for the error
 	fmt.Fprintln(stderr, "ops:", strings.TrimPrefix(text, "admin: "))
-	s.printCommands(err.Error())
 	if s.json {
 		_ = s.print(map[string]string{"error": text})
 	}

@@ -45,7 +45,7 @@ func opsAt(t *testing.T, addr string) func(code int, args ...string) string {
 	}
 }
 
-func TestErrorEndsWithItsRemedyAsALineToPaste(t *testing.T) {
+func TestErrorHasItsRemedyAsALineToPaste(t *testing.T) {
 	t.Parallel()
 	c := clustertest.Start(t, clustertest.Config{Masters: 2, Elect: true})
 	source, target := c.Addrs()[0], c.Addrs()[1]
@@ -59,6 +59,8 @@ func TestErrorEndsWithItsRemedyAsALineToPaste(t *testing.T) {
 	require.Equal(t, exitFailed, run(t.Context(), backup, io.Discard, &out))
 	_, line, found := strings.Cut(out.String(), "\n    ops ")
 	require.True(t, found, &out)
+	line, last, _ := strings.Cut(line, "\n")
+	require.Regexp(t, `^ops: backup: .*\n$`, last)
 	require.Equal(t, exitOK, run(t.Context(), append(strings.Fields(line), "-yes"), &out, &out), &out)
 	require.Equal(t, exitOK, run(t.Context(), backup, &out, &out), &out)
 }

@@ -66,7 +66,7 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 			return err
 		}
 		if !*yes {
-			s.printCommands(warnings)
+			s.printCommands("the warnings", warnings)
 			fmt.Fprintln(s.stderr, "Nothing was changed. Add -yes to run this plan.")
 			return nil
 		}
@@ -87,11 +87,14 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 }
 
 // printCommands prints the commands that a message of package admin advises, as lines to paste.
-func (s *session) printCommands(message string) {
+func (s *session) printCommands(origin, message string) {
 	if s.admin == nil {
 		return
 	}
-	for _, line := range s.admin.Commands(message) {
+	for i, line := range s.admin.Commands(message) {
+		if i == 0 {
+			fmt.Fprintf(s.stderr, "commands for the advice in %s:\n", origin)
+		}
 		fmt.Fprintln(s.stderr, "    "+s.connection.withLogin(line))
 	}
 }
