@@ -19,7 +19,7 @@ func commands(c *survey.Cluster, f Finding) []string {
 			seeds = append(seeds, n.Dialed())
 		}
 	}
-	words := []string{"{cluster}", addrsFlag(seeds), "{backup}", "BACKUP"}
+	words := []string{"{cluster}", addrsFlag(seeds), "{backup}", "BACKUP", "{force}", "-force", "{takeover}", "-takeover"}
 	if len(f.Slots) > 0 {
 		words = append(words, "{slots}", slotset.Format(f.Slots))
 	}
@@ -34,7 +34,7 @@ func commands(c *survey.Cluster, f Finding) []string {
 }
 
 // Commands returns the commands that an error or a warning of this package advises, in the form of [Finding.Commands]. It
-// leaves out a command if the message lacks one of its arguments.
+// leaves out a forced failover, which can lose writes, and any command whose arguments the message lacks.
 func (a *Admin) Commands(message string) []string {
 	if len(a.opts.Addrs) == 0 {
 		return nil

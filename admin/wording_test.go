@@ -54,7 +54,7 @@ func TestAdviceOfAnErrorHasLinesToPaste(t *testing.T) {
 		"it has 3 stray keys: run Fix first; or run Fix":                                      {"ops fix -addrs a:1,b:2"},
 		"run Fix with SetAsideConflicts to keep both":                                         {"ops fix -addrs a:1,b:2 -set-aside-conflicts"},
 		advice.RestoreSlots("0-9,12") + ", and go on":                                         {"ops restore -addrs a:1,b:2 -slots 0-9,12 BACKUP"},
-		advice.Replace(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 3}, false, false, false): {"ops health -addrs a:1,b:2", "ops failover -addrs a:1,b:2 -force 10.0.0.1:3"},
+		advice.Replace(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 3}, false, false, false): {"ops health -addrs a:1,b:2"},
 		`key "; run Fix;" is missing: run Restore again`:                                      nil,
 		"run Fix with GiveUp for its slots, or run RemoveNode":                                nil,
 	} {

@@ -11,6 +11,7 @@ import (
 // commandLines has the line for each phrase of a remedy. $1 is the group of the phrase as one word, and $* as several.
 // {node}, {server} and {slots} stand for the subject of a finding, and {backup} for the backup of an unfinished restore. {health} is
 // "ops health", unless that command prints the line. No line has -yes or stops a node, because it can be pasted out of turn.
+// Only a finding fills in {force} and {takeover}: they are a last resort, and its lines follow the conditions.
 var commandLines = []struct {
 	phrase *regexp.Regexp
 	line   string
@@ -20,8 +21,8 @@ var commandLines = []struct {
 	{regexp.MustCompile(`(?:add|run Fix with) SetAsideStrays`), "ops fix {cluster} -set-aside-strays"},
 	{regexp.MustCompile(`Fix with SetAsideConflicts`), "ops fix {cluster} -set-aside-conflicts"},
 	{regexp.MustCompile(`Fix with GiveUp`), "ops fix {cluster} -give-up {slots}"},
-	{regexp.MustCompile(`ForceFailover for (\S+:\d+)`), "ops failover {cluster} -force $1"},
-	{regexp.MustCompile(`ForceFailover with Takeover for (\S+:\d+)`), "ops failover {cluster} -takeover $1"},
+	{regexp.MustCompile(`ForceFailover for (\S+:\d+)`), "ops failover {cluster} {force} $1"},
+	{regexp.MustCompile(`ForceFailover with Takeover for (\S+:\d+)`), "ops failover {cluster} {takeover} $1"},
 	{regexp.MustCompile(` Failover for (\S+:\d+)`), "ops failover {cluster} $1"},
 	{regexp.MustCompile(`run Backup`), "ops backup {cluster} NEW_DIRECTORY"},
 	{regexp.MustCompile(`run Restore again`), "ops restore {cluster} {backup}"},
