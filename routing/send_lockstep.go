@@ -27,7 +27,9 @@ func (e *exchange) offerToShareRecord(bugs node.Bugs) {
 	isSmall := e.Lane < node.LargeWriteLane && size <= conn.MaxRecord
 	mayForge := e.scripts && e.Node.Pool.IsolatesScripts()
 	isFinal := e.preamble == nil && e.requestBatch.Block == 0 // otherwise the requests depend on the connection, or on the wait for it
-	if isSmall && isFinal && !mayForge && bugs.AllowsSharedRecords() {
+	// An overloaded node has more pops in flight than with a pool, and each of them would lose its data at such a deadline.
+	mayDropData := e.owner.strictDeadlines && !e.requestBatch.Deadline.IsZero() && e.mayPop()
+	if isSmall && isFinal && !mayForge && !mayDropData && bugs.AllowsSharedRecords() {
 		e.RecordBytes, e.RecordKind = size, node.KindOfRecord(e.Lane, e.scripts)
 	}
 }

@@ -186,3 +186,17 @@ func TestSpreadPipelinesLeaveConnectionsToSinglePops(t *testing.T) {
 		require.LessOrEqual(t, took, 5*queueRoundTrip, "a new connection and one round trip")
 	})
 }
+
+func TestPopsThatEndAtTheirDeadlineShareNoRecord(t *testing.T) {
+	withTLSQueue(t, func(t *testing.T, q *tlsQueue) {
+		const rounds = 10
+		client := slotmesh.NewClient(&redis.Options{Addr: q.server.Addr(), Dialer: q.server.Dialer, PoolSize: tlsPool, ContextTimeoutEnabled: true})
+		defer client.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for range 3 {
+			took := atOnce(rounds*tlsPool, func() { assert.Equal(t, redis.Nil, client.LPop(ctx, "jobs").Err()) })
+			require.GreaterOrEqual(t, took, rounds*tlsTrip)
+		}
+	})
+}
