@@ -35,12 +35,11 @@ func (c stallingConn) Read(p []byte) (int, error) {
 // A shift is the work of one new client, whose connections still have small buffers at the servers.
 type shift struct {
 	*slotmesh.Client
-	t      *testing.T
-	queues []string
-	taken  atomic.Int64
+	t       *testing.T
+	takeJob *redis.Script // not a global variable, because NewScript panics in strict FIPS mode
+	queues  []string
+	taken   atomic.Int64
 }
-
-var takeJob = redis.NewScript(popOrZero)
 
 // note counts the job in the result of cmd, and reports whether there is one. A job begins with the name of its queue.
 func (s *shift) note(queue string, cmd *redis.Cmd) bool {
@@ -66,7 +65,7 @@ func (s *shift) takeSingly(ctx context.Context) {
 			if n%2 == 0 {
 				hasMore = s.note(queue, s.Do(ctx, "lpop", queue))
 			} else {
-				hasMore = s.note(queue, takeJob.Run(ctx, s, []string{queue}))
+				hasMore = s.note(queue, s.takeJob.Run(ctx, s, []string{queue}))
 			}
 		}
 	})
@@ -77,7 +76,7 @@ func (s *shift) takeInPipelines(ctx context.Context) {
 		for hasMore := true; hasMore; {
 			p, cmds := s.Pipeline(), make([]*redis.Cmd, 20*len(s.queues))
 			for i := range cmds {
-				cmds[i] = takeJob.Eval(ctx, p, []string{s.queues[i%len(s.queues)]}, strings.Repeat("x", 200))
+				cmds[i] = s.takeJob.Eval(ctx, p, []string{s.queues[i%len(s.queues)]}, strings.Repeat("x", 200))
 			}
 			_, _ = p.Exec(ctx)
 			hasMore = false
@@ -123,7 +122,8 @@ func TestHeavy_WorkersInAClusterOverTLSLoseNoJob(t *testing.T) {
 			}
 			for n := range shifts {
 				ctx := within(t)
-				s := &shift{t: t, Client: slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs(), Dialer: dial, PoolSize: 4})}
+				s := &shift{t: t, takeJob: redis.NewScript(popOrZero)}
+				s.Client = slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs(), Dialer: dial, PoolSize: 4})
 				for i := range queues {
 					s.queues = append(s.queues, fmt.Sprint(name, i))
 					require.NoError(t, filler.Eval(ctx, fill, s.queues[i:], jobsInEach, c.shortest*(1+n%3)).Err())
