@@ -111,7 +111,7 @@ func TestHeavy_WorkersInAClusterOverTLSLoseNoJob(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.secure == fullRecords && cutsLongReplies(t) {
-				t.Skip("this server cuts the replies to a pipeline with any client")
+				t.Skip("Valkey 8.0.0 to 8.0.2 cuts the replies to a pipeline with any client: set SLOTMESH_SERVER to another server")
 			}
 			dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 				nc, err := dialNarrow(ctx, network, addr)

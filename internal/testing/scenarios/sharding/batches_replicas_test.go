@@ -375,6 +375,14 @@ func TestWaitAtTheEndOfAPipelineCountsAtAllItsShards(t *testing.T) {
 		requireCount(0, func(p redis.Pipeliner) { p.Del(ctx, a, b, d) })
 		requireCount(0, func(p redis.Pipeliner) { p.BLPop(ctx, 2*time.Second, b); p.Incr(ctx, a) })
 
+		pipe := c.Client.Pipeline()
+		setA, setB := pipe.Set(ctx, a, 1, 0), pipe.Set(ctx, b, 1, 0)
+		pipe.Do(ctx, "wait", 1, replicaTimeout.Milliseconds())
+		after := pipe.Get(ctx, a)
+		_, failure := pipe.Exec(ctx)
+		require.NoError(t, failure)
+		require.Equal(t, []string{"OK", "OK", "1"}, []string{setA.Val(), setB.Val(), after.Val()})
+
 		c.MoveSlot(hashtag.Slot(d), c.Masters()[0])
 		requireCount(0, func(p redis.Pipeliner) { p.Incr(ctx, b); p.Incr(ctx, d) })
 
