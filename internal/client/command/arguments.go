@@ -4,6 +4,7 @@ import (
 	"encoding"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
@@ -27,7 +28,10 @@ func ArgText(arg any) (string, error) {
 
 // Text does the same as ArgText, but returns "" instead of an error if arg cannot be sent.
 func Text(arg any) string {
-	text, _ := ArgText(arg)
+	text, ok := arg.(string)
+	if !ok {
+		text, _ = ArgText(arg)
+	}
 	return text
 }
 
@@ -57,14 +61,40 @@ func isWord(arg any, word string) bool {
 	}
 }
 
+// Measure estimates the size of a request in the wire format. For strings, bytes and integers, the estimate is never too low.
+// `plain` means that the arguments need neither Marshal nor CheckArgs.
+func Measure(args []any) (size int, plain bool) {
+	const ofNumber = len("-9223372036854775808")
+	size, plain = len("*100\r\n")+len(args)*len("$99\r\n\r\n"), true
+	for _, arg := range args {
+		if text, ok := arg.(string); ok { // cheaper than the switch
+			size += len(text)
+			continue
+		}
+		switch arg := arg.(type) {
+		case []byte:
+			size += len(arg)
+		case *string:
+			size += len(Text(arg))
+		case int, int32, int64, uint, uint32, uint64, float32, float64, bool, time.Duration, time.Time:
+			size += ofNumber
+		default:
+			size, plain = size+ofNumber, false
+		}
+	}
+	return size + min(size/100, 8*len(args)+8), plain // longer headers
+}
+
 // CheckArgs checks that all arguments can be encoded. Its error names the first bad argument.
 //
 // Call it before the command is batched with others. In a batch, one bad argument would make the other commands fail
 // too.
 func CheckArgs(args []any) error {
+	if _, plain := Measure(args); plain {
+		return nil
+	}
 	for i, arg := range args {
-		switch arg.(type) {
-		case string, []byte, *string, int, int64, float64, bool:
+		if _, plain := Measure(args[i : i+1]); plain {
 			continue
 		}
 		if _, err := resp.AppendText(nil, arg); err != nil {

@@ -8,12 +8,19 @@ var index = newIndex()
 
 // find returns the command with the given name, or nil if there is none. For a subcommand, `container` is the name of
 // its parent command, as in find("config", "get"). Otherwise it is empty.
-func find(container, name string) *Info { return *index.slot(container, name) }
+func find(container, name string) *Info {
+	if c := index[hashName(emptyHash, name)%uint32(len(index))]; c != nil && c.Name == name && container == "" {
+		return c // go-redis has names in lower case, and most commands are in their first place
+	}
+	return *index.slot(container, name)
+}
+
+const emptyHash uint32 = 2166136261
 
 // slot returns a pointer to the command's element in the hash table. If the command is missing, it returns a
 // pointer to the free element where the command would be inserted.
 func (x *commandIndex) slot(container, name string) **Info {
-	h := uint32(2166136261)
+	h := emptyHash
 	if container != "" {
 		h = hashName(hashName(h, container), "|")
 	}

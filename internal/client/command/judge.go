@@ -86,9 +86,12 @@ func (j *Judge) ofScript(info *Info, args []any, t Traits) Traits {
 	if s == nil {
 		return t
 	}
-	isShort := content(s.replies.Load()) == numbers
+	replies := content(s.replies.Load())
+	isShort := replies == numbers
 	if isShort {
 		t &^= ReturnsData | SuspectedPop
+	} else if replies == data {
+		t |= hasShownData
 	}
 	switch v := verdict(s.verdict.Load()); {
 	case (v == pops || (v == mayTake && !isShort)) && t&OpaqueWrite != 0:
@@ -102,6 +105,9 @@ func (j *Judge) ofScript(info *Info, args []any, t Traits) Traits {
 // NoteReply records the reply to a call of a script, or to its transaction. The length of a reply proves little, because a small
 // job can precede large ones. So only numbers and statuses count as short, and a script that has once returned data never does.
 func (j *Judge) NoteReply(c Call, reply []byte) {
+	if c.Traits&(Script|hasShownData) != Script {
+		return
+	}
 	s := j.scriptOf(c.Info, c.Args)
 	if s == nil {
 		return

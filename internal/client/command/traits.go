@@ -48,6 +48,7 @@ const (
 
 	hasGetOption // it is SET
 	loadsScript  // it is SCRIPT LOAD
+	hasShownData // it is a script that has returned data, so its further replies teach nothing
 	adds         // see addingWrites
 	assigns      // see assigningWrites
 )
@@ -146,9 +147,15 @@ func (c *Info) asUnknown() *Info {
 
 // traitsOf returns the traits of a call, as far as its arguments tell.
 func (c *Info) traitsOf(args []any) Traits {
-	t := c.traits
-	if t&hasGetOption != 0 && hasSetOption(args, "get") {
-		t |= Reads | MayReturnData | ReturnsData
+	if c.traits&hasGetOption != 0 && len(args) > 3 {
+		return c.traits | traitsOfSetOptions(args)
+	}
+	return c.traits
+}
+
+func traitsOfSetOptions(args []any) (t Traits) {
+	if hasSetOption(args, "get") {
+		t = Reads | MayReturnData | ReturnsData
 		if !hasSetOption(args, "nx") {
 			t |= Pop
 		}

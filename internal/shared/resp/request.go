@@ -2,6 +2,7 @@ package resp
 
 import (
 	"encoding"
+	"encoding/binary"
 	"net"
 	"slices"
 	"strconv"
@@ -18,7 +19,9 @@ func AppendRequest(dst []byte, args []any) ([]byte, error) {
 	dst = AppendArray(dst, len(args))
 	for _, arg := range args {
 		var err error
-		if dst, err = AppendArg(dst, arg); err != nil {
+		if text, ok := arg.(string); ok {
+			dst = AppendBulk(dst, text)
+		} else if dst, err = AppendArg(dst, arg); err != nil {
 			return dst[:start], err
 		}
 	}
@@ -37,6 +40,10 @@ func AppendArg(dst []byte, arg any) ([]byte, error) {
 		if arg != nil {
 			return AppendBulk(dst, *arg), nil
 		}
+	case int:
+		return appendNumber(dst, int64(arg)), nil
+	case int64:
+		return appendNumber(dst, arg), nil
 	}
 	start := len(dst)
 	dst, err := AppendText(dst, arg)
@@ -89,30 +96,33 @@ func toBulk(dst []byte, start int) []byte {
 	return append(slices.Insert(dst, start, header...), "\r\n"...)
 }
 
+// appendNumber appends n to dst as a RESP bulk string.
+func appendNumber(dst []byte, n int64) []byte {
+	var digits [20]byte
+	return AppendBulk(dst, strconv.AppendInt(digits[:0], n, 10))
+}
+
 // AppendBulk appends text to dst as a RESP bulk string.
 func AppendBulk[T ~string | ~[]byte](dst []byte, text T) []byte {
-	const most = 5 + 2 // a text under 100 bytes needs at most 5 bytes for the header ("$99\r\n") and 2 for the final CRLF
-	n := len(text)
-	if n >= 100 || cap(dst)-len(dst) < n+most {
-		dst = AppendBulkHeader(dst, n)
-		dst = append(dst, text...)
-		return append(dst, "\r\n"...)
+	const crlf = '\r' | '\n'<<8
+	n, at := uint(len(text)), len(dst)
+	if n >= 100 || uint(cap(dst)-at) < n+uint(len("$99\r\n\r\n")) {
+		return append(append(AppendBulkHeader(dst, len(text)), text...), "\r\n"...)
 	}
-	// Fast path for short texts, which are the most common. This code is faster than AppendBulkHeader.
-	at := len(dst)
-	dst = dst[:at+n+most]
-	tail := dst[at:]
-	tail[0] = byte(Bulk)
-	i := 1
-	if n >= 10 {
-		tail[1] = byte('0' + n/10)
-		i = 2
+	// Most texts are short. They need one check for room, and get their header with one store.
+	free := dst[at:cap(dst)]
+	if n < 10 {
+		binary.LittleEndian.PutUint32(free, uint32(Bulk)|uint32('0'+n)<<8|crlf<<16)
+		free = free[4:]
+	} else {
+		free[0] = byte(Bulk)
+		binary.LittleEndian.PutUint32(free[1:], uint32('0'+n/10)|uint32('0'+n%10)<<8|crlf<<16)
+		free = free[5:]
 	}
-	tail[i], tail[i+1], tail[i+2] = byte('0'+n%10), '\r', '\n'
-	i += 3
-	i += copy(tail[i:], text)
-	tail[i], tail[i+1] = '\r', '\n'
-	return dst[:at+i+2]
+	binary.LittleEndian.PutUint16(free[n:], crlf)
+	dst = dst[:cap(dst)-len(free)+len(text)+2]
+	copy(free[:n], text)
+	return dst
 }
 
 // AppendBulkHeader appends the header for a bulk string of n bytes to dst. The caller appends the text and "\r\n".

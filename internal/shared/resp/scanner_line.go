@@ -10,19 +10,15 @@ import (
 //
 // Both results are 0 if the string is incomplete, null or invalid, or if its length has more than eight digits.
 func wholeBulk(p []byte) (n, size int) {
-	for i, c := range p[1:min(len(p), 10)] {
-		if c-'0' <= 9 {
-			n = n*10 + int(c-'0')
-			continue
-		}
-		text := i + 3
-		end := text + n + 2
-		if i == 0 || end > len(p) || c != '\r' || p[text-1] != '\n' || p[end-2] != '\r' || p[end-1] != '\n' {
-			return 0, 0
-		}
-		return n, end
+	end := 1 // of the length
+	for ; end < len(p) && end < 9 && p[end]-'0' <= 9; end++ {
+		n = n*10 + int(p[end]-'0')
 	}
-	return 0, 0
+	size = end + 2 + n + 2
+	if end == 1 || size > len(p) || string(p[end:end+2]) != "\r\n" || string(p[size-2:size]) != "\r\n" {
+		return 0, 0
+	}
+	return n, size
 }
 
 // wholeInt returns the value and the size of the integer at the beginning of p, if it is complete, has no sign, and has at most
