@@ -12,6 +12,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/marks"
+	"github.com/slotmesh/slotmesh/internal/shared/private"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -168,14 +169,14 @@ type invalidator struct{ router *routing.Router }
 
 func (i invalidator) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		defer i.router.Invalidate(cmd)
+		defer private.Of(i.router).Invalidate(i.router, cmd)
 		return next(ctx, cmd)
 	}
 }
 
 func (i invalidator) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
-		defer i.router.Invalidate(cmds...)
+		defer private.Of(i.router).Invalidate(i.router, cmds...)
 		return next(ctx, cmds)
 	}
 }

@@ -28,7 +28,7 @@ func failEachKey(cmd redis.Cmder, err error) error {
 	}
 	partial := &batch.PartialError{Op: command.CloneName(cmd.Name()), Total: len(positions), Failed: make([]batch.KeyError, len(positions))}
 	for i, at := range positions {
-		key, _ := routing.ArgText(cmd.Args()[at]) // err says if a key cannot be encoded
+		key, _ := command.ArgText(cmd.Args()[at]) // err says if a key cannot be encoded
 		partial.Failed[i] = batch.KeyError{Index: i, Key: strings.Clone(key), Outcome: whole.Outcome, Err: whole}
 	}
 	if cmd.Name() == "mget" || cmd.Name() == "json.mget" {

@@ -10,6 +10,8 @@ import (
 
 // Plan describes how a call divides its keys among the nodes, and among the slots of each node. It is immutable.
 type Plan struct {
+	door
+
 	keys    int
 	masters int // number of masters in the cluster
 	limits  Limits

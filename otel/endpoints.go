@@ -26,7 +26,7 @@ type answerer struct {
 
 type answererKey struct{}
 
-// noteAnswer is the function for Router.OnAnswer.
+// noteAnswer is the function for OnAnswer of package routing.
 func noteAnswer(ctx context.Context, addr string) {
 	a, ok := ctx.Value(answererKey{}).(*answerer)
 	if !ok {

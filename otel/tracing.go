@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/shared/private"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -61,8 +62,9 @@ func InstrumentTracing(client *slotmesh.Client, o TracingOptions) {
 		database:       databaseAttrs(client),
 		namesServer:    slices.ContainsFunc(o.Attributes, func(a attribute.KeyValue) bool { return a.Key == semconv.ServerAddressKey }),
 	})
-	client.Router().OnSlowCall(recordWaits)
-	client.Router().OnAnswer(noteAnswer)
+	router := client.Router()
+	private.Of(router).OnSlowCall(router, recordWaits)
+	private.Of(router).OnAnswer(router, noteAnswer)
 }
 
 // recordWaits adds an event to the span of a slow or failed call, which says what has held it up. It is an event and not a

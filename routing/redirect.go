@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/topology"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -31,7 +32,7 @@ func (r *Router) redirect(ctx context.Context, v *verdict, op *operation, a fail
 
 	decision, goesOn := r.applyPolicy(ctx, v, op, a) // reaches Policy.follow, which has the limits and the pauses
 	if decision.UpdatesMap {
-		v.moved = append(v.moved, slotmap.Moved{Slot: s.reply.slot, Addr: to}) // handleResults stores it in the slot map, even if this op ends here
+		v.moved = append(v.moved, topology.Moved{Slot: s.reply.slot, Addr: to}) // handleResults stores it in the slot map, even if this op ends here
 	}
 	switch {
 	case !goesOn:

@@ -82,7 +82,7 @@ func (e *exchange) readWait(wait redis.Cmder, n, slot int, decoder *decode.Decod
 // waitResult returns the result of e.confirmation.waits[i].
 func (e *exchange) waitResult(i int, decoder *decode.Decoder) waitResult {
 	reply := redis.NewCmd(context.Background(), e.confirmation.waits[i].Args()...)
-	if err := e.readWait(reply, e.lastReply(len(e.items)-1)+1+i, AnySlot, decoder); err != nil {
+	if err := e.readWait(reply, e.lastReplyIndex(len(e.items)-1)+1+i, AnySlot, decoder); err != nil {
 		return waitResult{err: err}
 	}
 	if n, ok := reply.Val().(int64); ok {

@@ -74,13 +74,13 @@ func (e *exchange) mayBeHedged(from ReadFrom) bool {
 	}
 	return !slices.ContainsFunc(e.items, func(i int) bool {
 		to := e.round.route(i)
-		isCheapRead := to.flags&(dispatch.FromReplica|dispatch.Exclusive|stays) == dispatch.FromReplica
+		isCheapRead := to.flags&(dispatch.FromReplica|dispatch.Exclusive|waitsAtSilentNode) == dispatch.FromReplica
 		hasItsNode := to.slot == AnySlot || from.wantsMaster(to.flags) || to.op.only() != nil
 		return !isCheapRead || hasItsNode || (to.op != nil && to.op.retry != nil)
 	})
 }
 
-// isCostly reports whether request i is a costly read. Such a read lacks the flag `stays` in the batch of an auto-pipeliner, and
+// isCostly reports whether request i is a costly read. Such a read lacks the flag `waitsAtSilentNode` in the batch of an auto-pipeliner, and
 // after a miss in the cache.
 func (e *exchange) isCostly(i int) bool { return e.round.route(i).traits&command.Costly != 0 }
 
@@ -170,7 +170,7 @@ func (r *Router) startCopy(ctx context.Context, c *call, e *exchange) *exchange 
 		to := e.round.route(i)
 		other.add(i, &to)
 	}
-	other.requestBatch.AnyNode, other.requestBatch.Stays = true, true // no third node gets the reads
+	other.requestBatch.AnyNode, other.requestBatch.WaitsAtSilentNode = true, true // no third node gets the reads
 	other.requestBatch.Budget = e.requestBatch.Budget
 	e.Conn.ShareCharges(e.requestBatch, other.requestBatch)
 	r.start(ctx, other)
@@ -205,7 +205,7 @@ func race(ctx context.Context, a, b *exchange) {
 // refused reports whether some reply is an error.
 func (e *exchange) refused() bool {
 	for n := range e.items {
-		if resp.IsError(e.requestBatch.Reply(e.lastReply(n))) {
+		if resp.IsError(e.requestBatch.Reply(e.lastReplyIndex(n))) {
 			return true
 		}
 	}

@@ -74,10 +74,10 @@ func (e *exchange) partEnds() (ends []int) {
 	}
 	firstByte, firstReply, partHasData := 0, 0, false
 	for n, i := range e.items {
-		hasData, last := e.mayPileUp(e.round.route(i).traits), e.lastReply(n)
+		hasData, last := e.mayPileUp(e.round.route(i).traits), e.lastReplyIndex(n)
 		isTooLong := x.Ends[last]-firstByte > conn.MaxRecord && (partHasData || (hasData && last-firstReply > maxShortReplies))
 		if n > 0 && isTooLong {
-			firstReply = e.lastReply(n-1) + 1
+			firstReply = e.lastReplyIndex(n-1) + 1
 			firstByte, partHasData = x.Ends[firstReply-1], false
 			ends = append(ends, firstReply)
 		}
@@ -115,10 +115,10 @@ func (r *Router) sendLaterParts(ctx context.Context, e *exchange) {
 
 // sendPart sends the part that follows e.requestBatch and waits for it, or returns why it was not sent.
 //
-// A part that is given up loses its data. So it is only sent if it can have twice the time of the part before it, up to lastReply.
+// A part that is given up loses its data. So it is only sent if it can have twice the time of the part before it, up to replyGrace.
 func (r *Router) sendPart(ctx, graced context.Context, e *exchange, part *conn.RequestBatch) error {
 	before := e.requestBatch.Timing()
-	needs, hasGrace := min(2*before.Ended.Sub(before.Began), lastReply), r.graceOf(ctx).write > 0
+	needs, hasGrace := min(2*before.Ended.Sub(before.Began), replyGrace), r.graceOf(ctx).write > 0
 	if left := timeLeft(ctx); left < needs && (r.graceOf(ctx).endsAtDeadline || !hasGrace) {
 		// Wait for the deadline. If the part failed earlier, the router would retry it, with too little time for its reply.
 		return cmp.Or(r.life.Wait(ctx, time.Now().Add(left), nil), context.DeadlineExceeded)

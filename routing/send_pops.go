@@ -19,7 +19,7 @@ func (e *exchange) describeReplies() {
 	x.ReturnsData, x.MayPop = e.traits&command.ReturnsData != 0, e.traits&command.OpaqueWrite != 0
 	for n := len(e.items) - 1; n >= 0 && x.PopsEnd == 0 && e.traits.OutlastsContext(); n-- {
 		if to := e.round.route(e.items[n]); to.traits.OutlastsContext() {
-			x.PopsEnd = e.lastReply(n) + 1 - len(to.op.waits())
+			x.PopsEnd = e.lastReplyIndex(n) + 1 - len(to.op.waits())
 		}
 	}
 }
@@ -50,7 +50,7 @@ func (e *exchange) calls(yield func(int, command.Call) bool) {
 // if another command has made it long.
 func (e *exchange) noteScriptReplies() {
 	for n, i := range e.items {
-		last := e.lastReply(n)
+		last := e.lastReplyIndex(n)
 		if last >= e.requestBatch.Answered() || e.round.route(i).traits&command.MayReturnData == 0 {
 			continue
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/deployment"
 )
 
-func TestReadFromHasTheValuesOfPackagePlacement(t *testing.T) {
+func TestReadFromHasTheValuesOfPackageDeployment(t *testing.T) {
 	same := [readModes]deployment.ReadFrom{
 		ReadMaster:    deployment.ReadMaster,
 		ReadReplica:   deployment.ReadReplica,

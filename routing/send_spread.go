@@ -125,7 +125,7 @@ func (r *Router) divide(c *call, whole *exchange, bytesBySlot map[int]int, n int
 func (r *Router) connectSpread(ctx context.Context, e *exchange) {
 	e.connect(ctx)
 	grace := r.graceOf(ctx)
-	hasGrace := grace.write > 0 && (!grace.endsAtDeadline || timeLeft(ctx) > longPollGrace+lastReply)
+	hasGrace := grace.write > 0 && (!grace.endsAtDeadline || timeLeft(ctx) > longPollGrace+replyGrace)
 	if e.err == nil || e.err != ctx.Err() || !hasGrace || !e.spread.isSent.Load() {
 		return
 	}
@@ -135,7 +135,7 @@ func (r *Router) connectSpread(ctx context.Context, e *exchange) {
 	e.submit()
 	e.connect(graced)
 	if e.submitted {
-		e.waitFor(context.Background(), min(grace.write, lastReply)) // the end of ctx would withdraw requests that are not yet written
+		e.waitFor(context.Background(), min(grace.write, replyGrace)) // the end of ctx would withdraw requests that are not yet written
 	} else if graced.Err() != nil {
 		e.err = ctx.Err()
 	}

@@ -56,6 +56,8 @@ func orDefault(d, byDefault time.Duration) time.Duration {
 //   - A MOVED reply is ignored if the slot's master has changed since the command was sent. The reply may be
 //     older than that change.
 type Cache struct {
+	door
+
 	source  Source
 	opts    CacheOptions
 	current atomic.Pointer[Map]

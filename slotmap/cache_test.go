@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/shared/private"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -101,6 +102,10 @@ func TestMovedThatChangesNothing(t *testing.T) {
 
 // If several MOVED replies name the same slot, only the first one is used, even if it agrees with the current Map.
 func TestMovedAllIsOneChange(t *testing.T) {
+	type moved = struct {
+		Slot uint16
+		Addr string
+	}
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := loaded(t, three(t))
 		changes := 0
@@ -108,7 +113,7 @@ func TestMovedAllIsOneChange(t *testing.T) {
 		changes = 0
 		from := c.Load()
 		other := from.Master(16383)
-		require.Equal(t, 2, c.MovedAll([]slotmap.Moved{
+		require.Equal(t, 2, private.Of(c).MovedAll(c, []moved{
 			{Slot: 1, Addr: other}, {Slot: 2, Addr: other}, {Slot: 2, Addr: "late:1"},
 			{Slot: 3, Addr: from.Master(3)}, {Slot: 3, Addr: "late:1"}, {Slot: 20000, Addr: other}, {Slot: 4},
 		}, from))
@@ -116,7 +121,7 @@ func TestMovedAllIsOneChange(t *testing.T) {
 		require.Equal(t, other, c.Load().Master(1))
 		require.Equal(t, other, c.Load().Master(2))
 		require.Equal(t, from.Master(3), c.Load().Master(3))
-		require.Zero(t, c.MovedAll([]slotmap.Moved{{Slot: 1, Addr: from.Master(1)}}, from), "the slot has changed since")
+		require.Zero(t, private.Of(c).MovedAll(c, []moved{{Slot: 1, Addr: from.Master(1)}}, from), "the slot has changed since")
 	})
 }
 

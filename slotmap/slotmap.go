@@ -6,8 +6,7 @@
 // address.
 //
 // The rest is for programs that route commands themselves, because a slotmesh.Client keeps its own map up to date.
-// [Parse] reads a reply to CLUSTER SLOTS, a [Poll] combines the maps of several nodes, and a [Cache] holds the current
-// map.
+// [Parse] reads a reply to CLUSTER SLOTS, and a [Cache] holds the current map.
 package slotmap
 
 import (
@@ -22,6 +21,8 @@ import (
 // allocate memory. The slices and pointers that they return belong to the Map and must not be modified. A nil Map and a
 // zero Map have no served slots.
 type Map struct {
+	door
+
 	index     [hashtag.Slots]uint16 // for each slot, the index of its shard in `shards`, plus one; 0 if the slot is not served
 	shards    []Shard
 	nodes     []Node

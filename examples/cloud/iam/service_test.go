@@ -73,7 +73,7 @@ func (s *service) requireWorks(t *testing.T, client *slotmesh.Client, expireToke
 
 	expireToken()
 	logins := s.logins.Load()
-	client.Router().RenewCredentials() // otherwise that takes a minute
+	require.NoError(t, client.Router().Refresh(ctx)) // renews the credentials, which otherwise takes a minute
 	require.Eventually(t, func() bool { return s.logins.Load() > logins }, 30*time.Second, time.Millisecond)
 
 	_, err := s.ReplaceMaster(ctx, s.Masters()[0])

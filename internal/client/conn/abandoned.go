@@ -34,7 +34,7 @@ func (c *Conn) followDiscard(now time.Time) {
 	}
 	bytes -= d.bytes
 	took, replies := now.Sub(d.since), c.replies-d.replies
-	if sign := later(d.since, c.lastReply); c.inReply && now.After(c.overdueAt(sign, sign)) { // an array does not announce its size
+	if sign := later(d.since, c.lastReplyAt); c.inReply && now.After(c.overdueAt(sign, sign)) { // an array does not announce its size
 		c.leaveAbandoned(front)
 		return
 	}

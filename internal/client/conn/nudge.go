@@ -15,7 +15,7 @@ func (c *Conn) nudgeAt() time.Time {
 	if !c.sendsOwn || !mayBeStranded || c.pending.empty() {
 		return time.Time{}
 	}
-	return c.overdueAt(c.pending.front().admitted(), c.lastReply)
+	return c.overdueAt(c.pending.front().admitted(), c.lastReplyAt)
 }
 
 // nudgeIfDue sends the nudge, whose reply nobody waits for. c.mu must be locked.

@@ -26,7 +26,7 @@ type Snapshot struct {
 	zone      string            // availability zone of the callers
 	choices   []choice          // for each shard, the node that ReadNearest uses
 	rotations []rotationCounter // round-robin counters, one for each shard
-	near      time.Duration     // Options.NearestTolerance: a node gets reads if it is at most this much slower than the fastest node
+	near      time.Duration     // Config.NearestTolerance: a node gets reads if it is at most this much slower than the fastest node
 }
 
 // A choice says which node of a shard ReadNearest uses.

@@ -28,7 +28,7 @@ var (
 	errTooLate = errors.New("not sent, because a hook has already returned an error to the caller")
 )
 
-// with returns a context that carries a *Keys, a *Call or nil.
+// with returns a context that carries a *HookedKeys, a *HookedCall or nil.
 func with(ctx context.Context, carried any) context.Context {
 	return marks.With(ctx, func(m *marks.Marks) { m.Hooked = carried })
 }
@@ -40,7 +40,7 @@ type HookedCall struct {
 	entered atomic.Bool
 	own     []redis.Cmder  // the commands of the caller
 	single  [1]redis.Cmder // the memory of `own`, in the usual case
-	given   []string       // the keys before the hooks; nil unless Keys wants to know
+	given   []string       // the keys before the hooks; nil unless a HookedKeys wants to know
 
 	hasEnd  bool           // its caller will call End
 	running sync.WaitGroup // calls of Send; grows only under mu

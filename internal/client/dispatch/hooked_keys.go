@@ -17,7 +17,7 @@ type HookedKeys struct {
 	calls []*HookedCall
 }
 
-// FollowKeys returns a context whose commands are reported to the Keys.
+// FollowKeys returns a context whose commands are reported to the HookedKeys.
 func FollowKeys(ctx context.Context) (context.Context, *HookedKeys) {
 	k := new(HookedKeys)
 	return with(ctx, k), k

@@ -27,7 +27,7 @@ func (v *vote) countSeed(addr string, slots *slotmap.Map) {
 	}
 	v.maps[addr] = slots
 	v.groups.add(addr, idsInMap(slots))
-	v.poll = slotmap.Poll{}
+	v.poll = poll{}
 	for _, addr := range v.groups[0].addrs {
 		v.poll.Add(v.maps[addr])
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/shared/private"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
@@ -103,7 +104,7 @@ func TestRefusedLoginFailsNoCall(t *testing.T) {
 			call(nil, "first")
 			extra.Store(1)
 			callFor(300*time.Millisecond, 8, 1, func(random *rand.Rand, name string) {
-				client.Router().RenewCredentials()
+				private.Of(client.Router()).Servers(client.Router()).RenewCredentials()
 				call(random, name)
 			})
 			require.NoError(c.T, client.Close())

@@ -13,6 +13,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/internal/shared/private"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -143,7 +144,8 @@ func TestWriteWithUnknownOutcomeEvicts(t *testing.T) {
 func TestOwnSwapDBDropsAllEntries(t *testing.T) {
 	embedded(t, func(f *fixture) {
 		f.cache("k")
-		f.cached.Router().Invalidate(redis.NewCmd(f.ctx, "swapdb", 0, 1))
+		router := f.cached.Router()
+		private.Of(router).Invalidate(router, redis.NewCmd(f.ctx, "swapdb", 0, 1))
 		pass(time.Second)
 		require.False(f.T, f.hits("k"))
 	})

@@ -1,4 +1,4 @@
-package slotmap_test
+package topology
 
 import (
 	"fmt"
@@ -15,16 +15,16 @@ import (
 )
 
 // pollOf returns a Poll that contains the given Maps.
-func pollOf(views ...*slotmap.Map) *slotmap.Poll {
-	var p slotmap.Poll
+func pollOf(views ...*slotmap.Map) *poll {
+	var p poll
 	for _, v := range views {
 		p.Add(v)
 	}
 	return &p
 }
 
-// shared returns a Map in which each master has the same number of slots.
-func shared(t testing.TB, masters ...string) *slotmap.Map {
+// evenMap returns a Map in which each master has the same number of slots.
+func evenMap(t testing.TB, masters ...string) *slotmap.Map {
 	var reply []any
 	for i, addr := range masters {
 		first, last := i*hashtag.Slots/len(masters), (i+1)*hashtag.Slots/len(masters)-1
@@ -40,7 +40,7 @@ func shared(t testing.TB, masters ...string) *slotmap.Map {
 func unused(uint16, []string) string { panic("settle was called for a slot with a winner") }
 
 func TestPollOfEqualMapsReturnsTheFirst(t *testing.T) {
-	m := shared(t, "a", "b", "c")
+	m := evenMap(t, "a", "b", "c")
 	for n := 1; n < 5; n++ {
 		p := pollOf(slices.Repeat([]*slotmap.Map{m}, n)...)
 		require.Empty(t, p.Undecided())
@@ -50,7 +50,7 @@ func TestPollOfEqualMapsReturnsTheFirst(t *testing.T) {
 
 // The order of the Maps does not matter.
 func TestMajorityWinsPoll(t *testing.T) {
-	m := shared(t, "a", "b", "c")
+	m := evenMap(t, "a", "b", "c")
 	old := m.WithMoved(5, "b:7000").WithMoved(6000, "x:7000")
 	for _, views := range [][]*slotmap.Map{{old, m, m}, {m, old, m}, {m, m, old}, {m, old, m, m, old}} {
 		p := pollOf(views...)
@@ -61,14 +61,14 @@ func TestMajorityWinsPoll(t *testing.T) {
 
 // Each of the three nodes has old information, but about a different slot.
 func TestPollDecidesEachSlotAlone(t *testing.T) {
-	m := shared(t, "a", "b", "c")
+	m := evenMap(t, "a", "b", "c")
 	p := pollOf(m.WithMoved(1, "b:7000"), m.WithMoved(2, "c:7000"), m.WithMoved(9000, "a:7000"))
 	require.Empty(t, p.Undecided())
 	require.Empty(t, slotmap.Diff(m, p.Result(unused)).Moves)
 }
 
 func TestSettleDecidesSlotsWithoutMajority(t *testing.T) {
-	m := shared(t, "a", "b", "c")
+	m := evenMap(t, "a", "b", "c")
 	other := m.WithMoved(5, "b:7000")
 	p := pollOf(m, other)
 	require.ElementsMatch(t, []string{"a:7000", "b:7000"}, p.Undecided())
@@ -86,7 +86,7 @@ func TestSettleDecidesSlotsWithoutMajority(t *testing.T) {
 
 // If a Map has no master for a slot, this counts as a vote for "no master".
 func TestPollOfUncoveredSlots(t *testing.T) {
-	m := shared(t, "a", "b")
+	m := evenMap(t, "a", "b")
 	hole, err := slotmap.Parse([]any{[]any{int64(1), int64(8191), []any{"a", int64(7000)}}, []any{int64(8192), int64(16383), []any{"b", int64(7000)}}}, "a:7000")
 	require.NoError(t, err)
 	require.ElementsMatch(t, []string{"", "a:7000"}, pollOf(m, hole).Undecided())
@@ -120,7 +120,7 @@ func TestPollIdentifiesMastersByID(t *testing.T) {
 }
 
 func TestMajorityDoesNotOverruleDoubtfulSlot(t *testing.T) {
-	m := shared(t, "a", "b", "c")
+	m := evenMap(t, "a", "b", "c")
 	known := m.WithMoved(5, "b:7000").WithMoved(6, "x:7000")
 	p := pollOf(m, m, m)
 	p.Doubt(known, map[uint16]bool{5: true})
@@ -145,7 +145,7 @@ func TestSized_PollAgreesWithSimpleCount(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	names := []string{"a", "b", "c", "d"}
 	for range integration.Size(20, 200) {
-		base := shared(t, names[:1+rng.IntN(3)]...)
+		base := evenMap(t, names[:1+rng.IntN(3)]...)
 		views := make([]*slotmap.Map, 1+rng.IntN(5))
 		for i := range views {
 			views[i] = base

@@ -1,27 +1,28 @@
-package slotmap
+package topology
 
 import (
 	"slices"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// A ballot holds the votes of a Poll. Each node reports a Map, called its view. The slots are divided into ranges,
+// A ballot holds the votes of a poll. Each node reports a Map, called its view. The slots are divided into ranges,
 // which are listed in the field `runs`. For each range, each view votes for one master.
 //
 // To make counting fast, a vote is stored as an index into addrs. Index 0 means no master.
 type ballot struct {
-	runs         []Range
+	runs         []slotmap.Range
 	addrs        []string          // addresses of the masters; addrs[0] is empty
 	byID, byAddr map[string]uint16 // map the ID and the address of a master to its index in the field `addrs`
 	votes        [][]uint16        // votes[i][j] is the vote of the i-th Map for the range runs[j], as an index into addrs
-	// known maps each doubted slot (see Poll.Doubt) to the master that the slot had before. The master is
+	// known maps each doubted slot (see poll.Doubt) to the master that the slot had before. The master is
 	// given as an index into addrs.
 	known map[uint16]uint16
 }
 
 // count counts the votes in the Maps of all nodes, and returns the result as a ballot.
-func (p *Poll) count() *ballot {
+func (p *poll) count() *ballot {
 	if p.counted != nil {
 		return p.counted
 	}
@@ -41,7 +42,7 @@ func (p *Poll) count() *ballot {
 
 // runs divides the slots into ranges for voting. A new range starts wherever the master changes in any node's Map.
 // Each slot marked by Doubt gets a range of its own.
-func (p *Poll) runs() []Range {
+func (p *poll) runs() []slotmap.Range {
 	firsts := []int{0, hashtag.Slots}
 	for _, view := range p.views {
 		for _, s := range view.Shards() {
@@ -55,16 +56,16 @@ func (p *Poll) runs() []Range {
 	}
 	slices.Sort(firsts)
 	firsts = slices.Compact(firsts)
-	runs := make([]Range, len(firsts)-1)
+	runs := make([]slotmap.Range, len(firsts)-1)
 	for i := range runs {
-		runs[i] = Range{First: uint16(firsts[i]), Last: uint16(firsts[i+1] - 1)}
+		runs[i] = slotmap.Range{First: uint16(firsts[i]), Last: uint16(firsts[i+1] - 1)}
 	}
 	return runs
 }
 
 // votesOf returns the votes of one node's Map. For each slot range, the vote is the index of the range's master in
 // v.addrs.
-func (v *ballot) votesOf(view *Map) []uint16 {
+func (v *ballot) votesOf(view *slotmap.Map) []uint16 {
 	of := make([]uint16, 0, len(view.Shards()))
 	for _, s := range view.Shards() {
 		of = append(of, v.number(s.Master))
@@ -80,7 +81,7 @@ func (v *ballot) votesOf(view *Map) []uint16 {
 
 // number returns the index of a master in v.addrs, and adds the master if necessary. It matches by node
 // ID as well as by address, because one master may be known by several addresses.
-func (v *ballot) number(n Node) uint16 {
+func (v *ballot) number(n slotmap.Node) uint16 {
 	number, ok := v.byID[n.ID]
 	if !ok || n.ID == "" {
 		number, ok = v.byAddr[n.Addr]
@@ -96,7 +97,7 @@ func (v *ballot) number(n Node) uint16 {
 // winner returns the master that has more than half of the votes for slot range i. It returns false if no master has
 // such a majority.
 //
-// If the slot was passed to Poll.Doubt, the winner must also be the previously known master. Otherwise winner returns
+// If the slot was passed to poll.Doubt, the winner must also be the previously known master. Otherwise winner returns
 // false.
 func (v *ballot) winner(i int) (master uint16, ok bool) {
 	for _, of := range v.votes {
@@ -114,7 +115,7 @@ func (v *ballot) winner(i int) (master uint16, ok bool) {
 	return 0, false
 }
 
-// candidates returns the masters that received votes for slot range i, without duplicates. If Poll.Doubt was called
+// candidates returns the masters that received votes for slot range i, without duplicates. If poll.Doubt was called
 // for the range, the result also includes the master that the range had before the vote.
 func (v *ballot) candidates(i int) (numbers []uint16) {
 	for _, of := range v.votes {
@@ -130,7 +131,7 @@ func (v *ballot) candidates(i int) (numbers []uint16) {
 
 // A decision is a result of the vote: it names the master for some or all slots of one range in ballot.runs.
 type decision struct {
-	slots  Range
+	slots  slotmap.Range
 	run    int
 	master uint16
 }
@@ -144,7 +145,7 @@ func (v *ballot) decide(settle func(uint16, []string) string) []decision {
 			continue
 		}
 		for slot := int(r.First); slot <= int(r.Last); slot++ {
-			one := Range{First: uint16(slot), Last: uint16(slot)}
+			one := slotmap.Range{First: uint16(slot), Last: uint16(slot)}
 			decisions = append(decisions, decision{one, i, v.settle(i, one.First, settle)})
 		}
 	}
