@@ -6,7 +6,7 @@ replace github.com/slotmesh/slotmesh => ../
 
 require (
 	github.com/redis/go-redis/v9 v9.24.1
-	github.com/slotmesh/slotmesh v0.0.0-20270108112257-5d5d716383bf
+	github.com/slotmesh/slotmesh v0.0.0-20270110012108-aef1ffe0ccf4
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/metric v1.48.0

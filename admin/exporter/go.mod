@@ -6,7 +6,7 @@ replace github.com/slotmesh/slotmesh => ../..
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/slotmesh/slotmesh v0.0.0-20270108112257-5d5d716383bf
+	github.com/slotmesh/slotmesh v0.0.0-20270110012108-aef1ffe0ccf4
 	github.com/stretchr/testify v1.12.1
 )
 

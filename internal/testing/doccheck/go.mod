@@ -12,7 +12,7 @@ require (
 	github.com/go-redis/redis_rate/v10 v10.0.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/redis/go-redis/v9 v9.24.1
-	github.com/slotmesh/slotmesh v0.0.0-20270108112257-5d5d716383bf
+	github.com/slotmesh/slotmesh v0.0.0-20270110012108-aef1ffe0ccf4
 	github.com/slotmesh/slotmesh/admin/exporter v0.0.0-00010101000000-000000000000
 	github.com/slotmesh/slotmesh/otel v0.0.0-00010101000000-000000000000
 	github.com/stretchr/testify v1.12.1
