@@ -23,8 +23,8 @@ type repairKind int
 // These are the kinds of repair, in the order in which they run.
 const (
 	markStrays repairKind = iota // set IMPORTING on the node From, which has stray keys, so that a later run can find and repair the slot
-	closeSlots                   // clear a leftover MIGRATING or IMPORTING state on the node Repair.From
-	returnKeys                   // move stray keys back to the slot's owner, Repair.To
+	closeSlots                   // clear a leftover MIGRATING or IMPORTING state on the node From
+	returnKeys                   // move stray keys back to the slot's owner, the node To
 	finishMove                   // complete the migration; the field From is the current owner
 )
 

@@ -10,7 +10,7 @@ import (
 type Counters struct {
 	all  [32]CounterSet
 	next atomic.Uint32
-	own  sync.Pool // holds each CPU's *Set; a sync.Pool usually returns what the same CPU has put in last
+	own  sync.Pool // holds each CPU's *CounterSet; a sync.Pool usually returns what the same CPU has put in last
 }
 
 // A CounterSet contains the counters of one CPU.
@@ -21,7 +21,7 @@ type CounterSet struct {
 	Commands  atomic.Int64
 	Hits      atomic.Int64 // hits of the client-side cache
 	Misses    atomic.Int64
-	_         [16]byte // padding, so that each Set has its own cache line
+	_         [16]byte // padding, so that each CounterSet has its own cache line
 }
 
 // Current returns the counters of the current CPU. The caller must use them immediately, because the goroutine may

@@ -29,7 +29,7 @@ func (t *Tracker) HasSpareQuery() bool {
 
 // rateLimit limits how many queries for the slot map the client sends. When the cluster has problems, all clients
 // reload their slot maps, and the limit keeps them from making the problems worse. Queries that get no reply are not
-// counted. Each call of Options.Load counts as a query. The zero value is ready for use.
+// counted. Each call of config.Deployment.Load counts as a query. The zero value is ready for use.
 //
 // There is a second limit, slotmap.CacheOptions.MinInterval, which sets the minimum time between two loads of the slot
 // map. Both limits are needed:
