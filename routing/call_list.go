@@ -14,7 +14,7 @@ import (
 type commandList struct {
 	router   *Router
 	requests []request
-	copies   bool   // see commandRound.copies
+	copies   bool   // see round.copies
 	keys     [8]int // scratch space for the positions of a command's keys
 }
 
@@ -24,23 +24,24 @@ func (s sender) Commands(n int) dispatch.List {
 
 func (l *commandList) Set(ctx context.Context, i int, cmds []redis.Cmder) (dispatch.Entry, error) {
 	q := &l.requests[i]
-	err := l.router.fillAlone(ctx, cmds[0], q, l.keys[:0])
+	*q = request{}
+	err := l.router.resolveAlone(ctx, cmds[0], q, l.keys[:0])
 	if err != nil {
 		return dispatch.Entry{}, err
 	}
 	l.copies = l.copies || hasWriter(cmds[0])
-	return dispatch.Entry{Slot: int16(q.slot), Flags: q.flags, Size: command.Size(q.sent)}, nil
+	return dispatch.Entry{Slot: int16(q.Slot), Flags: q.Flags, Size: command.Size(q.sentCmd())}, nil
 }
 
-func (l *commandList) Send(ctx context.Context, round dispatch.Selection) []error {
+func (l *commandList) Send(ctx context.Context, selected dispatch.Selection) []error {
 	p := idlePipelines.Get().(*pipeline)
-	p.router, p.copies, p.failures.size = l.router, l.copies, round.Len()
-	p.requests = slices.Grow(p.requests, round.Len())
-	for n := range round.Len() {
-		i, e := round.Entry(n)
+	p.router, p.copies, p.failures.size = l.router, l.copies, selected.Len()
+	p.requests = slices.Grow(p.requests, selected.Len())
+	for n := range selected.Len() {
+		i, e := selected.Entry(n)
 		p.requests = append(p.requests, l.requests[i])
 		q := &p.requests[n]
-		q.at, q.flags, q.atMasters = int32(n), e.Flags, e.Flags&dispatch.FromReplica == 0
+		q.at, q.Flags, q.atMasters = int32(n), e.Flags, e.Flags&dispatch.FromReplica == 0
 	}
 	_ = p.runRound(ctx, p.requests)
 	errs := p.failures.errs
@@ -85,10 +86,10 @@ func (l *transactionList) Set(ctx context.Context, i int, cmds []redis.Cmder) (d
 	return dispatch.Entry{Slot: int16(op.Slot), Flags: op.Flags, Size: command.Size(op.sentTx()...)}, err
 }
 
-func (l *transactionList) Send(ctx context.Context, round dispatch.Selection) []error {
-	ops, exec := make([]*operation, round.Len()), newExec() // nobody reads the EXEC, so a round needs only one
+func (l *transactionList) Send(ctx context.Context, selected dispatch.Selection) []error {
+	ops, exec := make([]*operation, selected.Len()), newExec() // nobody reads the EXEC, so a round needs only one
 	for n := range ops {
-		i, e := round.Entry(n)
+		i, e := selected.Entry(n)
 		op := &l.ops[i]
 		op.reset()
 		op.Cmd, op.Slot, op.Flags = exec, int(e.Slot), e.Flags

@@ -54,7 +54,7 @@ func (op *operation) calls(judge *command.Judge) iter.Seq[command.Call] {
 	return func(yield func(command.Call) bool) {
 		if len(op.Tx) == 0 {
 			op.describe()
-			yield(command.Call{Info: op.info, Args: op.sentCmd().Args(), Traits: op.traits})
+			yield(op.call())
 		}
 		for _, cmd := range op.sentTx() {
 			call := judge.Call(cmd)
@@ -66,19 +66,13 @@ func (op *operation) calls(judge *command.Judge) iter.Seq[command.Call] {
 	}
 }
 
-// call returns the command of q.
-func (q *request) call() command.Call {
-	return command.Call{Info: q.info, Args: q.sent.Args(), Traits: q.traits}
-}
-
 // callsOf yields the commands of request i. A batch has none in its first attempt.
-func (es *exchanges) callsOf(of round, i int) iter.Seq[command.Call] {
+func (es *exchanges) callsOf(all *round, i int) iter.Seq[command.Call] {
 	return func(yield func(command.Call) bool) {
-		switch of := of.(type) {
-		case *commandRound:
-			yield(of.all[i].call())
-		case *opRound:
-			(*of)[i].calls(es.judge)(yield)
+		if all.ops != nil {
+			all.ops[i].calls(es.judge)(yield)
+		} else if all.batch == nil {
+			yield(all.commands[i].call())
 		}
 	}
 }

@@ -37,28 +37,24 @@ type waitResult struct {
 	err    error
 }
 
-// confirmationOf returns the confirmation that package batch has asked for, or nil.
-func confirmationOf(ctx context.Context) *confirmation {
-	m := marks.Of(ctx).Replicas
-	if m == nil {
-		return nil
-	}
+// newConfirmation returns the confirmation that package batch has asked for.
+func newConfirmation(ctx context.Context, m *marks.Replicas) *confirmation {
 	milliseconds := (min(m.Timeout, endless) + time.Millisecond - 1).Milliseconds() // 0 would mean no limit
 	return &confirmation{waits: []redis.Cmder{redis.NewCmd(ctx, "wait", m.N, milliseconds)}, required: int64(m.N)}
 }
 
 // covers reports whether the request must be confirmed. A pipeline's WAIT counts at each master that it uses.
-func (e *exchange) covers(to route) bool {
-	return e.confirmation.required == 0 || to.traits&command.Changes != 0
+func (e *exchange) covers(q *request) bool {
+	return e.confirmation.required == 0 || q.traits&command.Changes != 0
 }
 
 // planConfirmation is called before the requests are encoded.
 func (e *exchange) planConfirmation() {
-	if !slices.ContainsFunc(e.items, func(i int) bool { return e.covers(e.round.route(i)) }) {
+	if !slices.ContainsFunc(e.items, func(i int) bool { return e.covers(e.round.request(i)) }) {
 		e.confirmation = nil
 		return
 	}
-	e.alone, e.movable, e.requestBatch.AnyNode = true, false, false
+	e.some |= dispatch.Exclusive | once // WAIT counts only on this connection
 }
 
 func (e *exchange) writeConfirmation() {
@@ -127,7 +123,7 @@ func (e *exchange) failUnconfirmed(op *operation, shortfall error) {
 // noteCounts adds the replies of e to the result of a pipeline's waits, if e has run a command.
 func (e *exchange) noteCounts(decoder *decode.Decoder) {
 	c := e.confirmation
-	if c.required > 0 || !slices.ContainsFunc(e.items, func(i int) bool { return e.round.Op(i).res.executed }) {
+	if c.required > 0 || !slices.ContainsFunc(e.items, func(i int) bool { return e.round.op(i).res.executed }) {
 		return
 	}
 	c.mu.Lock()
@@ -143,12 +139,13 @@ func (e *exchange) noteCounts(decoder *decode.Decoder) {
 
 // runConfirmed is like Router.runOps, and gives each of `waits` the smallest numbers that any master has returned for it. Call
 // the result with the first error of the commands. It completes the waits, and returns the first error of all.
-func (r *Router) runConfirmed(ctx context.Context, ops opRound, waits []redis.Cmder) (finish func(first error) error) {
+func (r *Router) runConfirmed(ctx context.Context, ops []*operation, waits []redis.Cmder) (finish func(first error) error) {
 	keepTogether(ops)
 	c := r.calls.get()
 	confirmed := &confirmation{waits: waits, least: make([]waitResult, len(waits))}
 	c.confirmation, c.times.blocks = confirmed, true
-	_ = r.run(ctx, c, &ops)
+	c.first = round{ops: ops}
+	_ = r.run(ctx, c)
 	r.calls.put(c)
 	var uncounted error // of a write that may have run where no WAIT has answered
 	if i := slices.IndexFunc(ops, func(op *operation) bool { return op.Outcome == Unknown && op.Flags&dispatch.Repeatable == 0 }); i >= 0 {
@@ -173,7 +170,7 @@ func (r *Router) runConfirmed(ctx context.Context, ops opRound, waits []redis.Cm
 }
 
 // keepTogether keeps the ops from the replicas. If their keys have one slot, those without keys go to its master too.
-func keepTogether(ops opRound) {
+func keepTogether(ops []*operation) {
 	lowest, highest := math.MaxInt, 0
 	for _, op := range ops {
 		op.Flags &^= dispatch.FromReplica

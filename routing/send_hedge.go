@@ -60,7 +60,7 @@ func (r *Router) planHedge(snap *deployment.Snapshot, c *call, e *exchange) {
 	}
 	h.patience = max(time.Duration(hedgeFactor*float64(usual)), minHedge)
 	if r.hedge.Allows(n) {
-		shard := snap.Slots.Index(uint16(e.round.route(e.items[0]).slot))
+		shard := snap.Slots.Index(uint16(e.round.slot(e.items[0])))
 		h.second = snap.Second(shard, deployment.ReadFrom(c.reads), e.Node, c.roundRobin.Of(snap, shard))
 		h.due = e.requestBatch.Began().Add(h.patience)
 	}
@@ -73,16 +73,16 @@ func (e *exchange) mayBeHedged(from ReadFrom) bool {
 		return false
 	}
 	return !slices.ContainsFunc(e.items, func(i int) bool {
-		to := e.round.route(i)
-		isCheapRead := to.flags&(dispatch.FromReplica|dispatch.Exclusive|waitsAtSilentNode) == dispatch.FromReplica
-		hasItsNode := to.slot == AnySlot || from.wantsMaster(to.flags) || to.op.only() != nil
-		return !isCheapRead || hasItsNode || (to.op != nil && to.op.retry != nil)
+		flags, op := e.round.request(i).Flags, e.round.existingOp(i)
+		isCheapRead := flags&(dispatch.FromReplica|dispatch.Exclusive|waitsAtSilentNode) == dispatch.FromReplica
+		hasItsNode := e.round.slot(i) == AnySlot || from.wantsMaster(flags) || op.only() != nil
+		return !isCheapRead || hasItsNode || (op != nil && op.retry != nil)
 	})
 }
 
 // isCostly reports whether request i is a costly read. Such a read lacks the flag `waitsAtSilentNode` in the batch of an auto-pipeliner, and
 // after a miss in the cache.
-func (e *exchange) isCostly(i int) bool { return e.round.route(i).traits&command.Costly != 0 }
+func (e *exchange) isCostly(i int) bool { return e.round.request(i).traits&command.Costly != 0 }
 
 // awaitInTime waits for the first of the exchanges. It returns false as soon as any of them is late, or ctx has ended. It also returns
 // true if none can become late.
@@ -167,10 +167,12 @@ func (r *Router) startCopy(ctx context.Context, c *call, e *exchange) *exchange 
 	defer c.handling.Unlock()
 	other := r.newExchange(e.round, c, e.hedge.second, nil)
 	for _, i := range e.items {
-		to := e.round.route(i)
-		other.add(i, &to)
+		other.add(i)
 	}
-	other.requestBatch.AnyNode, other.requestBatch.WaitsAtSilentNode = true, true // no third node gets the reads
+	other.some |= waitsAtSilentNode // no third node gets the reads
+	if e.misses != nil {
+		e.misses.mark(other)
+	}
 	other.requestBatch.Budget = e.requestBatch.Budget
 	e.Conn.ShareCharges(e.requestBatch, other.requestBatch)
 	r.start(ctx, other)

@@ -25,22 +25,21 @@ const maxShortReplies = conn.MaxRecord / len(":-9223372036854775808\r\n")
 func (e *exchange) offerToShareRecord(bugs node.Bugs) {
 	size := e.requestBatch.Size()
 	isSmall := e.Lane < node.LargeWriteLane && size <= conn.MaxRecord
-	mayForge := e.scripts && e.Node.Pool.IsolatesScripts()
+	mayForge := e.hasScripts() && e.Node.Pool.IsolatesScripts()
 	isFinal := e.preamble == nil && e.requestBatch.Block == 0 // otherwise the requests depend on the connection, or on the wait for it
 	// An overloaded node has more pops in flight than with a pool, and each of them would lose its data at such a deadline.
 	mayDropData := e.owner.strictDeadlines && !e.requestBatch.Deadline.IsZero() && e.mayPop()
 	if isSmall && isFinal && !mayForge && !mayDropData && bugs.AllowsSharedRecords() {
-		e.RecordBytes, e.RecordKind = size, node.KindOfRecord(e.Lane, e.scripts)
+		e.RecordBytes, e.RecordKind = size, node.KindOfRecord(e.Lane, e.hasScripts())
 	}
 }
 
-// needsLockstep returns the value of conn.RequestBatch.Lockstep.
+// needsLockstep reports whether the batch gets the flag conn.Lockstep.
 func (e *exchange) needsLockstep() bool {
-	x := e.requestBatch
 	if !e.Conn.Server.Bugs.CutsPiledReplies || e.Use == node.Shared { // avoidBugs keeps data off a shared connection
 		return false
 	}
-	return e.RecordBytes > 0 || x.PopsEnd > 0 || x.MayPop
+	return e.RecordBytes > 0 || e.requestBatch.PopsEnd > 0 || e.connFlags().Has(conn.MayPop)
 }
 
 // laterParts is the rest of an exchange whose first part has been submitted.
@@ -69,12 +68,12 @@ func (e *exchange) partEnds() (ends []int) {
 	if e.pacedPart > 0 {
 		return []int{e.pacedPart, len(x.Ends)} // sendPacedPart divides the rest
 	}
-	if !x.Lockstep || len(e.items) == 1 || x.Size() <= conn.MaxRecord {
+	if !x.Flags.Has(conn.Lockstep) || len(e.items) == 1 || x.Size() <= conn.MaxRecord {
 		return nil
 	}
 	firstByte, firstReply, partHasData := 0, 0, false
 	for n, i := range e.items {
-		hasData, last := e.mayPileUp(e.round.route(i).traits), e.lastReplyIndex(n)
+		hasData, last := e.owner.mayPileUp(e.round.request(i).traits), e.lastReplyIndex(n)
 		isTooLong := x.Ends[last]-firstByte > conn.MaxRecord && (partHasData || (hasData && last-firstReply > maxShortReplies))
 		if n > 0 && isTooLong {
 			firstReply = e.lastReplyIndex(n-1) + 1

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
@@ -33,19 +34,19 @@ func fitting(pace time.Duration, deadline time.Time, most int) int {
 // node can serve are not paced, because they must be able to leave a node that hangs.
 func (e *exchange) planPace() {
 	x, pace := e.requestBatch, e.Node.Pace.Get()
-	if pace == 0 || !e.movable || x.AnyNode || len(x.Ends) != len(e.items) || !e.mayLeaveLane() {
+	if pace == 0 || !e.isMovable() || e.mayUseAnyNode() || len(x.Ends) != len(e.items) || !e.mayLeaveLane() {
 		return
 	}
 	hasTime := !x.Deadline.IsZero() && time.Until(x.Deadline) >= tripsToPace*e.Node.Pool.Distance()
 	if n := fitting(pace, x.Deadline, len(e.items)); hasTime && n < len(e.items) {
-		e.pacedPart, e.alone = n, true
+		e.pacedPart, e.some = n, e.some|dispatch.Exclusive
 	}
 }
 
 // notePace learns from a read that has not got all its replies.
 func (e *exchange) notePace(answered int) {
 	own, missing := e.requestBatch.Timing().Own, int64(len(e.items)-answered)
-	if e.broken == context.DeadlineExceeded && e.movable && answered > 0 && own.Bytes/int64(answered)*missing > node.HugeBytes {
+	if e.broken == context.DeadlineExceeded && e.isMovable() && answered > 0 && own.Bytes/int64(answered)*missing > node.HugeBytes {
 		e.Node.Pace.Set(own.Took / time.Duration(answered))
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
-// describeReplies tells the connection what the replies to the encoded requests may hold: see command.Pop.
-func (e *exchange) describeReplies() {
+// findPops tells the connection which replies to the encoded requests may hold the only copy of some data: see command.Pop.
+func (e *exchange) findPops() {
 	x := e.requestBatch
-	x.HasScripts, x.ReturnsData, x.PopsEnd, x.MayPop = e.scripts, false, 0, false
+	x.PopsEnd = 0
 	if !e.Writes {
 		return
 	}
@@ -16,10 +16,9 @@ func (e *exchange) describeReplies() {
 		e.traits |= command.Watching
 	}
 	e.markCompoundPops()
-	x.ReturnsData, x.MayPop = e.traits&command.ReturnsData != 0, e.traits&command.OpaqueWrite != 0
-	for n := len(e.items) - 1; n >= 0 && x.PopsEnd == 0 && e.traits.OutlastsContext(); n-- {
-		if to := e.round.route(e.items[n]); to.traits.OutlastsContext() {
-			x.PopsEnd = e.lastReplyIndex(n) + 1 - len(to.op.waits())
+	for n := len(e.items) - 1; n >= 0 && x.PopsEnd == 0 && e.awaitsPop(); n-- {
+		if i := e.items[n]; e.round.request(i).traits.OutlastsContext() {
+			x.PopsEnd = e.lastReplyIndex(n) + 1 - len(e.round.existingOp(i).waits())
 		}
 	}
 }
@@ -28,7 +27,7 @@ func (e *exchange) describeReplies() {
 func (e *exchange) markCompoundPops() {
 	if e.traits.MayHaveCompoundPop() {
 		for i := range command.CompoundPops(e.calls) {
-			e.round.markPop(i)
+			e.round.request(i).traits |= command.Pop
 			e.traits |= command.Pop
 		}
 	}
@@ -51,13 +50,11 @@ func (e *exchange) calls(yield func(int, command.Call) bool) {
 func (e *exchange) noteScriptReplies() {
 	for n, i := range e.items {
 		last := e.lastReplyIndex(n)
-		if last >= e.requestBatch.Answered() || e.round.route(i).traits&command.MayReturnData == 0 {
+		if last >= e.requestBatch.Answered() || e.round.request(i).traits&command.MayReturnData == 0 {
 			continue
 		}
 		for call := range e.owner.callsOf(e.round, i) {
-			if call.Traits&command.Script != 0 {
-				e.owner.judge.NoteReply(call, e.requestBatch.Reply(last))
-			}
+			e.owner.judge.NoteReply(call, e.requestBatch.Reply(last))
 		}
 	}
 }

@@ -42,10 +42,10 @@ func (r *Router) spreadAll(snap *deployment.Snapshot, c *call, exchanges []*exch
 
 // mayBeSpread has the conditions that need no look at each request.
 func (e *exchange) mayBeSpread(snap *deployment.Snapshot) bool {
-	if e.err != nil || !e.Writes || e.alone || len(e.items) == 1 {
+	if e.err != nil || !e.Writes || e.isExclusive() || len(e.items) == 1 {
 		return false
 	}
-	return e.mayPileUp(e.traits) && likelyBugs(snap, e.Node).CutsPiledReplies
+	return e.owner.mayPileUp(e.traits) && likelyBugs(snap, e.Node).CutsPiledReplies
 }
 
 // likelyBugs returns the bugs of a node. Before its first connection, those of another node stand in.
@@ -62,12 +62,12 @@ func likelyBugs(snap *deployment.Snapshot, n *node.Node) node.Bugs {
 func (e *exchange) measureSlots() (bytesBySlot map[int]int, parts int) {
 	total, withData := 0, 0
 	for _, i := range e.items {
-		to := e.round.route(i)
-		if to.slot == AnySlot || to.block != 0 {
+		q := e.round.request(i)
+		if e.round.slot(i) == AnySlot || q.Block != 0 {
 			return nil, 0
 		}
 		total += e.sizeOf(i)
-		if e.mayPileUp(to.traits) {
+		if e.owner.mayPileUp(q.traits) {
 			withData++
 		}
 	}
@@ -76,23 +76,18 @@ func (e *exchange) measureSlots() (bytesBySlot map[int]int, parts int) {
 	}
 	bytesBySlot = make(map[int]int)
 	for _, i := range e.items {
-		bytesBySlot[e.round.route(i).slot] += e.sizeOf(i)
+		bytesBySlot[e.round.slot(i)] += e.sizeOf(i)
 	}
 	return bytesBySlot, min(1+total/conn.MaxRecord, withData)
 }
 
 // sizeOf estimates the size of request i. A request with a zero-copy value counts as one record.
 func (e *exchange) sizeOf(i int) int {
-	switch all := e.round.(type) {
-	case *commandRound:
-		if all.all[i].zeroCopy {
-			return conn.MaxRecord
-		}
-		return min(int(all.all[i].bytes), conn.MaxRecord)
-	case *opRound:
-		return min(int((*all)[i].bytes), conn.MaxRecord)
+	q := e.round.request(i)
+	if q.zeroCopy {
+		return conn.MaxRecord
 	}
-	return 0 // a batch has no pops
+	return min(int(q.bytes), conn.MaxRecord)
 }
 
 // mayPop reports whether some reply may hold the only copy of some data.
@@ -110,13 +105,13 @@ func (r *Router) divide(c *call, whole *exchange, bytesBySlot map[int]int, n int
 	}
 	bySlot := make(map[int]*exchange, len(bytesBySlot))
 	for _, i := range whole.items {
-		to := whole.round.route(i)
-		if bySlot[to.slot] == nil {
+		slot := whole.round.slot(i)
+		if bySlot[slot] == nil {
 			smallest := slices.Index(sizes, slices.Min(sizes))
-			bySlot[to.slot] = shares[smallest]
-			sizes[smallest] += bytesBySlot[to.slot]
+			bySlot[slot] = shares[smallest]
+			sizes[smallest] += bytesBySlot[slot]
 		}
-		bySlot[to.slot].add(i, &to)
+		bySlot[slot].add(i)
 	}
 	return shares
 }

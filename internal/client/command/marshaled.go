@@ -105,8 +105,11 @@ type block struct {
 
 var idleBlocks = sync.Pool{New: func() any { return new(block) }}
 
-// Cmd is like Marshal, but allocates little.
+// Cmd is like Marshal, but allocates little, unless m is nil.
 func (m *MarshalMemory) Cmd(cmd redis.Cmder) redis.Cmder {
+	if m == nil {
+		return Marshal(cmd)
+	}
 	if !needsMarshaling(cmd) {
 		return cmd
 	}
@@ -154,11 +157,13 @@ const keptBytes, keptArgs = 64 << 10, 1 << 10
 
 // Release ends the use of the marshaled commands, and of their arguments.
 func (m *MarshalMemory) Release() {
-	b := m.block
-	if b == nil {
-		return
+	if m.block != nil {
+		m.block.release()
+		m.block = nil
 	}
-	m.block = nil
+}
+
+func (b *block) release() {
 	if cap(b.bytes) > max(keptBytes, 4*b.used) || cap(b.args) > max(keptArgs, 4*len(b.args)) {
 		return
 	}

@@ -53,4 +53,4 @@ func (c *Conn) followDiscard(now time.Time) {
 	}
 }
 
-func (x *RequestBatch) isAbandonedRead() bool { return x.abandoned && x.OnlyReads }
+func (x *RequestBatch) isAbandonedRead() bool { return x.abandoned && x.Flags.Has(OnlyReads) }

@@ -10,7 +10,7 @@ import (
 
 func writeBatch(text string) *RequestBatch {
 	x := batch(text)
-	x.NeedsIdleCheck = true
+	x.Flags |= NeedsIdleCheck
 	return x
 }
 

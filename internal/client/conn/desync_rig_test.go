@@ -88,7 +88,7 @@ func (k *checked) reopen() { k.open(k.opts) }
 
 func (k *checked) submit(x *RequestBatch) *waitingCaller {
 	k.t.Helper()
-	x.Shared = true
+	x.Flags |= Shared
 	return submitAndWait(k.t, k.Conn, x)
 }
 

@@ -78,7 +78,7 @@ func batchFor(t *testing.T, r *rand.Rand) *RequestBatch {
 		x.Reset()
 		x.Request, x.Ends = requests, ends
 	}
-	x.Repeatable = r.IntN(2) == 0
+	x.Flags |= Repeatable.If(r.IntN(2) == 0)
 	return x
 }
 

@@ -37,7 +37,7 @@ func batch(texts ...string) *RequestBatch {
 
 func repeatable(texts ...string) *RequestBatch {
 	x := batch(texts...)
-	x.Repeatable = true
+	x.Flags |= Repeatable
 	return x
 }
 

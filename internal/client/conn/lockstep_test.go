@@ -20,7 +20,7 @@ func hasWritten(c *Conn) bool {
 // reserve returns a batch that has room in the open record.
 func reserve(t *testing.T, c *Conn, text string) *RequestBatch {
 	x := batch(text)
-	x.Lockstep, x.Reserved = true, true
+	x.Flags |= Lockstep | Reserved
 	require.True(t, c.Reserve(x.Size()))
 	return x
 }
@@ -73,7 +73,7 @@ func connectWithHeldMarker(t *testing.T) (c *Conn, reply func(string)) {
 	c, p := connect(t, Options{Markers: new(MarkerSupport)})
 	c.Ready(nil)
 	x := batch("a", strings.Repeat("b", MaxRecord-60))
-	x.Lockstep = true
+	x.Flags |= Lockstep
 	submitAndWait(t, c, x)
 	p.ReadRequest()
 	p.ReadRequest()

@@ -19,7 +19,7 @@ func TestLoginShiftsNoReplyWhetherOrNotAuthIsAnswered(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c, p := connect(t, Options{})
 			x := batch("auth", "hello")
-			x.IsLogin = true
+			x.Flags |= IsLogin
 			login, next := submitAndWait(t, c, x), submitAndWait(t, c, batch("next"))
 			for _, b := range replies + bulk("next") {
 				p.Reply(string(b))

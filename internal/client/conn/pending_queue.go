@@ -18,9 +18,10 @@ type queue struct {
 // queue when there are at least 1024 of them and they make up at least half of the queue.
 func (q *queue) noteWithdrawn(x *RequestBatch) {
 	q.withdrawn++
-	if x.Ranges {
+	if x.Flags.Has(Ranges) {
 		q.ranges--
 	}
+	q.skipWithdrawn()
 	if q.withdrawn < 1024 || q.withdrawn < (len(q.all)-q.head)/2 {
 		return
 	}
@@ -30,19 +31,23 @@ func (q *queue) noteWithdrawn(x *RequestBatch) {
 
 // front returns the first batch, or nil.
 func (q *queue) front() *RequestBatch {
-	for q.head < len(q.all) {
-		if x := q.all[q.head]; !x.unsent {
-			return x
-		}
-		q.drop()
+	if q.head < len(q.all) {
+		return q.all[q.head]
 	}
 	return nil
+}
+
+// skipWithdrawn drops the withdrawn batches at the front.
+func (q *queue) skipWithdrawn() {
+	for q.withdrawn > 0 && q.all[q.head].unsent {
+		q.drop()
+	}
 }
 
 // len returns the number of batches that were not withdrawn.
 func (q *queue) len() int { return len(q.all) - q.head - q.withdrawn }
 
-func (q *queue) empty() bool { return q.front() == nil }
+func (q *queue) empty() bool { return q.head == len(q.all) }
 
 func (q *queue) push(x *RequestBatch) {
 	if q.head > len(q.all)/2 && q.head > 16 {
@@ -51,7 +56,7 @@ func (q *queue) push(x *RequestBatch) {
 		q.all, q.head = q.all[:n], 0
 	}
 	q.all = append(q.all, x)
-	if x.Ranges {
+	if x.Flags.Has(Ranges) {
 		q.ranges++
 	}
 }
@@ -60,6 +65,9 @@ func (q *queue) pop() *RequestBatch {
 	x := q.front()
 	if x != nil {
 		q.drop()
+		if q.withdrawn > 0 {
+			q.skipWithdrawn()
+		}
 	}
 	return x
 }
@@ -68,7 +76,7 @@ func (q *queue) pop() *RequestBatch {
 func (q *queue) drop() {
 	if x := q.all[q.head]; x.unsent {
 		q.withdrawn--
-	} else if x.Ranges {
+	} else if x.Flags.Has(Ranges) {
 		q.ranges--
 	}
 	q.all[q.head] = nil

@@ -66,14 +66,16 @@ func (c *Conn) leaveOnlyPops() (blocks, endsSoon, hasPops bool) {
 		batches = append(batches, x)
 		return true
 	})
-	mayAwaitPop := func(x *RequestBatch) bool { return c.awaitsPop(x) || (x.MayPop && !x.ended && !c.unwritten(x)) }
+	mayAwaitPop := func(x *RequestBatch) bool {
+		return c.awaitsPop(x) || (x.Flags.Has(MayPop) && !x.ended && !c.unwritten(x))
+	}
 	if !slices.ContainsFunc(batches, mayAwaitPop) {
 		return false, false, false
 	}
 	c.retireLocked()
 	for _, x := range batches {
 		if mayAwaitPop(x) {
-			blocks, endsSoon = blocks || x.Block != 0, endsSoon || x.EndsSoon
+			blocks, endsSoon = blocks || x.Block != 0, endsSoon || x.Flags.Has(EndsSoon)
 		} else {
 			c.abandon(x, ErrClosed)
 		}

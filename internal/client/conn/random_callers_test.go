@@ -286,7 +286,7 @@ func (c *caller) size(large int) int {
 func (c *caller) submit() *attempt {
 	c.made++
 	a := &attempt{x: c.take(), repeatable: c.r.IntN(2) == 0}
-	a.x.Repeatable = a.repeatable
+	a.x.Flags |= Repeatable.If(a.repeatable)
 	large := c.r.IntN(200) == 0 // make the requests too large for one Write
 	for i := range c.r.IntN(5) + 1 {
 		id := fmt.Sprintf("%d:%d:%d", c.name, c.made, i)
@@ -347,7 +347,7 @@ func (m *model) tick(a *attempt) int {
 func (c *caller) wait(ctx context.Context, a *attempt) {
 	if a.refused {
 		leaves := c.m.ending == retiredByUs || c.m.ending == hugeReplies
-		stalled := a.x.Repeatable && errors.Is(a.err, ErrStalled)
+		stalled := a.x.Flags.Has(Repeatable) && errors.Is(a.err, ErrStalled)
 		if !errors.Is(a.err, c.m.c.Err()) && !(leaves && errors.Is(a.err, ErrClosed)) && !stalled {
 			c.m.t.Errorf("refused with %v", a.err)
 		}

@@ -70,7 +70,7 @@ func (r *loneRig) serve(p *conntest.Peer) {
 // call does what the router does for a single command.
 func (r *loneRig) call(ctx context.Context, text string) (readItself bool, err error) {
 	x := batch(text)
-	x.Shared, x.Awaited = true, true
+	x.Flags |= Shared | Awaited
 	if err := r.Submit(x); err != nil {
 		return false, err
 	}

@@ -32,6 +32,15 @@ func (b *ReplyBudget) spend(cost int64, limits *resp.ReplyLimits) *BudgetError {
 	return b.exceeded.Load()
 }
 
+// spendIfCovered adds to the budget unless that would exceed it, and reports whether it has.
+func (b *ReplyBudget) spendIfCovered(cost int64, limits *resp.ReplyLimits) bool {
+	if (b.spent.Add(cost) <= int64(limits.Reply) || limits.Reply <= 0) && b.exceeded.Load() == nil {
+		return true
+	}
+	b.spent.Add(-cost)
+	return false
+}
+
 // A charge is what an incomplete reply has spent.
 type charge struct {
 	budget *ReplyBudget

@@ -3,6 +3,7 @@ package conn
 import (
 	"bytes"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
@@ -11,7 +12,17 @@ import (
 // replies stores the replies to one batch as the node sent them. Small replies share
 // chunks of memory, so that most need no allocation.
 type replies struct {
-	complete  [][]byte
+	complete [][]byte
+
+	// largest and announced take the size of a reply from its length header, even if not all bytes have
+	// arrived yet. They ignore replies without memory of their own.
+	largest   int // size of the largest reply
+	announced int // size of the incomplete reply; keeps its value after dropPartial
+
+	// A batch with only one request uses these fields, so that a tiny reply needs no allocation.
+	single  [1][]byte
+	tinyBuf [maxTiny]byte
+
 	partial   []byte   // the bytes of the incomplete reply, or its last block
 	blocks    [][]byte // the earlier blocks of a long reply whose length is not announced
 	inBlocks  int      // number of bytes in `blocks`
@@ -23,15 +34,6 @@ type replies struct {
 	recycling Recycling
 	recycles  bool     // `recycling` covers the incomplete reply
 	spent     [][]byte // see RecycleAtReset
-
-	// largest and announced take the size of a reply from its length header, even if not all bytes have
-	// arrived yet. They ignore replies without memory of their own.
-	largest   int // size of the largest reply
-	announced int // size of the incomplete reply; keeps its value after dropPartial
-
-	// A batch with only one request uses these fields, so that a tiny reply needs no allocation.
-	single  [1][]byte
-	tinyBuf [maxTiny]byte
 }
 
 const (
@@ -61,9 +63,9 @@ const (
 	maxKeptReplies = 4096
 )
 
-// add appends a piece to reply number i. The parameter n is the total number of expected replies. The parameter
-// `missing` is the minimum number of bytes that reply i still lacks, or 0 if the reply is complete.
-func (r *replies) add(piece []byte, missing, i, n int) {
+// add appends a piece to the next reply. The parameter n is the total number of expected replies. The parameter
+// `missing` is the minimum number of bytes that the reply still lacks, or 0 if it is complete.
+func (r *replies) add(piece []byte, missing, n int) {
 	have := r.inBlocks + len(r.partial) + len(piece)
 	missing = min(missing, math.MaxInt-have)
 	size := have + missing
@@ -82,7 +84,7 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 		}
 		r.makeRoom(len(piece), missing)
 	case !r.begun:
-		r.startSmall(size, i, n)
+		r.startSmall(size, n)
 	}
 	r.begun = true
 	capacity := cap(r.partial)
@@ -117,6 +119,33 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 	r.dropPartial()
 }
 
+// addTiny stores the only reply of a batch, which must have at most maxTiny bytes.
+func (r *replies) addTiny(reply []byte) {
+	if r.complete == nil {
+		r.complete = r.single[:0]
+	}
+	n := copy(r.tinyBuf[:], reply)
+	r.complete = append(r.complete, r.tinyBuf[:n:n])
+}
+
+// addRun appends the replies of a run, with one copy for each chunk. The parameter n is the total number of expected replies.
+func (r *replies) addRun(run *piece, n int) {
+	complete, p, ends, begin := slices.Grow(r.complete, n-len(r.complete)), run.bytes, run.ends, run.begin
+	for len(ends) > 0 {
+		if size := ends[0] - begin; size > len(r.chunk) {
+			r.chunk = make([]byte, min(len(p)+size*(n-len(complete)-len(ends)), maxChunk))
+		}
+		chunk, used := r.chunk, 0
+		copy(chunk, p)
+		for ; len(ends) > 0 && ends[0]-begin <= len(chunk); ends = ends[1:] {
+			end := ends[0] - begin
+			complete, used = append(complete, chunk[used:end:end]), end
+		}
+		r.chunk, p, begin = chunk[used:], p[used:], begin+used
+	}
+	r.complete = complete
+}
+
 // joinBlocks moves all bytes of the reply to r.partial.
 func (r *replies) joinBlocks() {
 	blocks := append(r.blocks, r.partial)
@@ -145,13 +174,13 @@ func needsOwnMemory(size, n int) bool { return size >= MinOwnMemory || (n <= 1 &
 func (r *replies) free() []byte { return r.partial[len(r.partial):cap(r.partial)] }
 
 // startSmall chooses the buffer for a small reply of at least `size` bytes.
-func (r *replies) startSmall(size, i, n int) {
+func (r *replies) startSmall(size, n int) {
 	if n <= 1 {
 		r.partial = r.tinyBuf[:0]
 		return
 	}
 	if size > len(r.chunk) {
-		r.chunk = make([]byte, min(size*(n-i), maxChunk))
+		r.chunk = make([]byte, min(size*(n-len(r.complete)), maxChunk))
 	}
 	r.partial, r.inChunk = r.chunk[:0], true
 }

@@ -9,9 +9,9 @@ func (x *RequestBatch) NextPart(to int) *RequestBatch {
 	if from > 0 {
 		start = x.Ends[from-1]
 	}
-	part := &RequestBatch{Block: x.Block, EndsSoon: x.EndsSoon, Deadline: x.Deadline, NeedsIdleCheck: x.NeedsIdleCheck}
-	part.PopsEnd, part.MayPop = min(max(0, x.PopsEnd-from), to-from), x.MayPop
-	part.Budget, part.Lockstep, part.OnlyReads = x.Budget, x.Lockstep, x.OnlyReads
+	const inherited = EndsSoon | NeedsIdleCheck | MayPop | Lockstep | OnlyReads
+	part := &RequestBatch{Flags: x.Flags & inherited, Block: x.Block, Deadline: x.Deadline, Budget: x.Budget}
+	part.PopsEnd = min(max(0, x.PopsEnd-from), to-from)
 	if x.Budgets != nil {
 		part.Budgets = x.Budgets[from:to]
 	}

@@ -46,7 +46,7 @@ func TestWindowWakesTheReaderOnlyWhileItHoldsACall(t *testing.T) {
 			})
 			for range calls {
 				x := batch("a")
-				x.Shared = true
+				x.Flags |= Shared
 				all.Go(func() { _ = c.Do(t.Context(), x) })
 				synctest.Wait()
 			}

@@ -221,7 +221,7 @@ func (l *simLink) checkOut() {
 }
 
 func (s *simulation) submit(x *simCall) {
-	x.Request, x.Shared, x.Tag = binary.BigEndian.AppendUint32(nil, uint32(len(s.calls))), x.class >= 0, x
+	x.Request, x.Flags, x.Tag = binary.BigEndian.AppendUint32(nil, uint32(len(s.calls))), Shared.If(x.class >= 0), x
 	s.calls = append(s.calls, x)
 	x.link.borrowed++
 	if err := x.link.conn.Submit(&x.RequestBatch); err != nil {

@@ -29,11 +29,14 @@ type CounterSet struct {
 func (p *Counters) Current() *CounterSet {
 	c, ok := p.own.Get().(*CounterSet)
 	if !ok {
-		c = &p.all[p.next.Add(1)%uint32(len(p.all))]
+		c = p.Next()
 	}
 	p.own.Put(c)
 	return c
 }
+
+// Next returns the sets in turn. An object from a sync.Pool can keep one, because it mostly stays with its CPU.
+func (p *Counters) Next() *CounterSet { return &p.all[p.next.Add(1)%uint32(len(p.all))] }
 
 // sum returns the sum of one counter over all CPUs.
 func (p *Counters) sum(counter func(*CounterSet) int64) (n int64) {

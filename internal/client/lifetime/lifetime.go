@@ -39,21 +39,27 @@ func New(calls *Counters) *Lifetime {
 
 // Enter registers a running call. It returns redis.ErrClosed if the client is closed or shutting down. During
 // Shutdown, calls with a held context are still allowed.
-func (l *Lifetime) Enter(ctx context.Context) error {
+func (l *Lifetime) Enter(ctx context.Context) error { return l.EnterAt(ctx, l.calls.Current()) }
+
+// EnterAt is Enter for a caller that has a set of the counters.
+func (l *Lifetime) EnterAt(ctx context.Context, counters *CounterSet) error {
 	if ctx == nil {
 		return ErrNilContext
 	}
-	l.calls.Current().Calls.Add(1)
+	counters.Calls.Add(1)
 	if l.closing.Load() && marks.Of(ctx).HeldBy != l {
-		l.Leave()
+		l.LeaveAt(counters)
 		return redis.ErrClosed
 	}
 	return nil
 }
 
 // Leave records that a call has ended.
-func (l *Lifetime) Leave() {
-	l.calls.Current().Ended.Add(1)
+func (l *Lifetime) Leave() { l.LeaveAt(l.calls.Current()) }
+
+// LeaveAt is Leave for a caller that has a set of the counters. It need not be the one of EnterAt.
+func (l *Lifetime) LeaveAt(counters *CounterSet) {
+	counters.Ended.Add(1)
 	if l.closing.Load() && l.calls.Running() == 0 {
 		select {
 		case l.drained <- struct{}{}:
@@ -161,7 +167,7 @@ func (l *Lifetime) Await(ctx context.Context, ended <-chan struct{}, end time.Ti
 
 // Ended returns redis.ErrClosed if the client is closed, the error of ctx if ctx has ended, and nil otherwise.
 func (l *Lifetime) Ended(ctx context.Context) error {
-	if l.Closed() {
+	if l.closing.Load() && l.Closed() {
 		return redis.ErrClosed
 	}
 	return ctx.Err()

@@ -88,7 +88,7 @@ func TestRetiredPoolFinishesItsExchanges(t *testing.T) {
 
 func onlyReads(texts ...string) *conn.RequestBatch {
 	x := exchange(texts...)
-	x.OnlyReads = true
+	x.Flags |= conn.OnlyReads
 	return x
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/internal/client/config"
+	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/conn/conntest"
 )
 
@@ -45,7 +46,7 @@ func newDistantNode(t *testing.T, delay time.Duration) *distantNode {
 
 func (n *distantNode) call() {
 	x := exchange("a")
-	x.Shared = true
+	x.Flags |= conn.Shared
 	assert.NoError(n.t, do(n.t.Context(), mustShare(n.t, n.pool), x))
 }
 

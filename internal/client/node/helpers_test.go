@@ -52,7 +52,7 @@ func submitAndWait(t *testing.T, c *Conn, x *conn.RequestBatch) *waitingCaller {
 
 func repeatable(texts ...string) *conn.RequestBatch {
 	x := exchange(texts...)
-	x.Repeatable = true
+	x.Flags |= conn.Repeatable
 	return x
 }
 

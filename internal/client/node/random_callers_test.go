@@ -270,8 +270,8 @@ func (c *caller) checkNoConn(ctx context.Context, err error) {
 // sent over another connection.
 func (c *caller) exchange(ctx context.Context, link *Conn, repeatable bool) bool {
 	x, a := c.make()
-	x.Repeatable = repeatable
-	x.AnyNode = repeatable && c.r.IntN(4) == 0
+	x.Flags |= conn.Repeatable.If(repeatable)
+	x.Flags |= conn.AnyNode.If(repeatable && c.r.IntN(4) == 0)
 	if link.Submit(x) != nil {
 		return true // nothing was sent, so there is no result to check
 	}
