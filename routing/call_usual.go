@@ -54,8 +54,12 @@ func (r *Router) runUsual(ctx context.Context, c *call, q *request) (err error, 
 	if u.submitted = u.conn.Submit(x) == nil; u.submitted {
 		u.over, u.broken = u.conn.WaitOrWithdraw(ctx, x)
 	}
-	if u.over && u.broken == nil && x.Largest() < node.LargeBytes && !isSampled && !(isTimed && r.isSlow(time.Since(x.Began()))) {
+	if u.over && u.broken == nil && x.Largest() < node.LargeBytes && !(isTimed && r.isSlow(time.Since(x.Began()))) {
 		if err, isComplete := q.take(&r.decoder, x.Reply(0), x.OwnsMemory(0)); isComplete {
+			if isSampled {
+				r.stats.countSlot(u.sampled, q.Slot)
+				u.node.Latency.AddSingle(x.Timing().Took())
+			}
 			if m.teachesJudge() {
 				r.judge.NoteReply(q.call(), x.Reply(0))
 			}

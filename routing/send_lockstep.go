@@ -117,7 +117,7 @@ func (r *Router) sendLaterParts(ctx context.Context, e *exchange) {
 // A part that is given up loses its data. So it is only sent if it can have twice the time of the part before it, up to replyGrace.
 func (r *Router) sendPart(ctx, graced context.Context, e *exchange, part *conn.RequestBatch) error {
 	before := e.requestBatch.Timing()
-	needs, hasGrace := min(2*before.Ended.Sub(before.Began), replyGrace), r.graceOf(ctx).write > 0
+	needs, hasGrace := min(2*before.Took(), replyGrace), r.graceOf(ctx).write > 0
 	if left := timeLeft(ctx); left < needs && (r.graceOf(ctx).endsAtDeadline || !hasGrace) {
 		// Wait for the deadline. If the part failed earlier, the router would retry it, with too little time for its reply.
 		return cmp.Or(r.life.Wait(ctx, time.Now().Add(left), nil), context.DeadlineExceeded)

@@ -61,15 +61,12 @@ func (q *queue) push(x *RequestBatch) {
 	}
 }
 
-func (q *queue) pop() *RequestBatch {
-	x := q.front()
-	if x != nil {
-		q.drop()
-		if q.withdrawn > 0 {
-			q.skipWithdrawn()
-		}
+// pop removes the first batch. The queue must not be empty.
+func (q *queue) pop() {
+	q.drop()
+	if q.withdrawn > 0 {
+		q.skipWithdrawn()
 	}
-	return x
 }
 
 // drop removes the first batch. If the queue becomes empty and its memory is large, drop frees this memory.

@@ -20,8 +20,10 @@ type replies struct {
 	announced int // size of the incomplete reply; keeps its value after dropPartial
 
 	// A batch with only one request uses these fields, so that a tiny reply needs no allocation.
-	single  [1][]byte
-	tinyBuf [maxTiny]byte
+	isTiny    bool // addTiny has stored the reply, so reset need not look at the other fields
+	recycling Recycling
+	single    [1][]byte
+	tinyBuf   [maxTiny]byte
 
 	partial   []byte   // the bytes of the incomplete reply, or its last block
 	blocks    [][]byte // the earlier blocks of a long reply whose length is not announced
@@ -31,9 +33,8 @@ type replies struct {
 	ownMemory bool   // the bytes in `partial` have memory of their own
 	chunk     []byte // free memory for the next small replies
 
-	recycling Recycling
-	recycles  bool     // `recycling` covers the incomplete reply
-	spent     [][]byte // see RecycleAtReset
+	recycles bool     // `recycling` covers the incomplete reply
+	spent    [][]byte // see RecycleAtReset
 }
 
 const (
@@ -125,7 +126,7 @@ func (r *replies) addTiny(reply []byte) {
 		r.complete = r.single[:0]
 	}
 	n := copy(r.tinyBuf[:], reply)
-	r.complete = append(r.complete, r.tinyBuf[:n:n])
+	r.complete, r.isTiny = append(r.complete, r.tinyBuf[:n:n]), true
 }
 
 // addRun appends the replies of a run, with one copy for each chunk. The parameter n is the total number of expected replies.
@@ -228,6 +229,13 @@ func (r *replies) dropPartial() {
 
 // reset drops all replies, and keeps the memory that can be reused.
 func (r *replies) reset() {
+	if !r.isTiny || r.recycling != RecycleNone || r.largest > 0 {
+		r.dropAll()
+	}
+	r.complete, r.isTiny = r.complete[:0], false
+}
+
+func (r *replies) dropAll() {
 	for _, reply := range r.spent {
 		Recycle(reply)
 	}
@@ -236,6 +244,6 @@ func (r *replies) reset() {
 	if cap(r.complete) > maxKeptReplies {
 		r.complete = nil
 	}
-	r.complete, r.chunk, r.largest, r.announced = r.complete[:0], nil, 0, 0
+	r.chunk, r.largest, r.announced = nil, 0, 0
 	r.dropPartial()
 }

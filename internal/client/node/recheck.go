@@ -24,7 +24,13 @@ func (r *recheck) init(start func()) {
 }
 
 func (r *recheck) noteUse() {
-	if r.due.Load() && r.due.Swap(false) {
+	if r.due.Load() {
+		r.run()
+	}
+}
+
+func (r *recheck) run() {
+	if r.due.Swap(false) {
 		r.timer.Reset(recheckEvery)
 		r.start()
 	}

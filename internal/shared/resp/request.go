@@ -19,8 +19,8 @@ func AppendRequest(dst []byte, args []any) ([]byte, error) {
 	dst = AppendArray(dst, len(args))
 	for _, arg := range args {
 		var err error
-		if text, ok := arg.(string); ok {
-			dst = AppendBulk(dst, text)
+		if text, ok := arg.(string); ok && len(text) < len(shortHeaders) {
+			dst = append(append(appendShortHeader(dst, len(text)), text...), "\r\n"...)
 		} else if dst, err = AppendArg(dst, arg); err != nil {
 			return dst[:start], err
 		}
@@ -104,25 +104,26 @@ func appendNumber(dst []byte, n int64) []byte {
 
 // AppendBulk appends text to dst as a RESP bulk string.
 func AppendBulk[T ~string | ~[]byte](dst []byte, text T) []byte {
-	const crlf = '\r' | '\n'<<8
-	n, at := uint(len(text)), len(dst)
-	if n >= 100 || uint(cap(dst)-at) < n+uint(len("$99\r\n\r\n")) {
-		return append(append(AppendBulkHeader(dst, len(text)), text...), "\r\n"...)
-	}
-	// Most texts are short. They need one check for room, and get their header with one store.
-	free := dst[at:cap(dst)]
-	if n < 10 {
-		binary.LittleEndian.PutUint32(free, uint32(Bulk)|uint32('0'+n)<<8|crlf<<16)
-		free = free[4:]
+	if len(text) < len(shortHeaders) {
+		dst = appendShortHeader(dst, len(text))
 	} else {
-		free[0] = byte(Bulk)
-		binary.LittleEndian.PutUint32(free[1:], uint32('0'+n/10)|uint32('0'+n%10)<<8|crlf<<16)
-		free = free[5:]
+		dst = AppendBulkHeader(dst, len(text))
 	}
-	binary.LittleEndian.PutUint16(free[n:], crlf)
-	dst = dst[:cap(dst)-len(free)+len(text)+2]
-	copy(free[:n], text)
-	return dst
+	return append(append(dst, text...), "\r\n"...)
+}
+
+// shortHeaders has the headers of the most common bulk strings, so that one store writes them. The last byte of each is its length.
+var shortHeaders = func() (all [100]uint64) {
+	for n := range all {
+		var header [8]byte
+		header[7] = byte(len(AppendBulkHeader(header[:0], n)))
+		all[n] = binary.LittleEndian.Uint64(header[:])
+	}
+	return all
+}()
+
+func appendShortHeader(dst []byte, n int) []byte {
+	return binary.LittleEndian.AppendUint64(dst, shortHeaders[n])[:len(dst)+int(shortHeaders[n]>>56)]
 }
 
 // AppendBulkHeader appends the header for a bulk string of n bytes to dst. The caller appends the text and "\r\n".
