@@ -156,7 +156,13 @@ func (u *updateCall[V]) attempt(ctx context.Context) (V, updateResult, error) {
 }
 
 func (u *updateCall[V]) read(ctx context.Context) (stored string, found bool, err error) {
-	stored, err = u.client.Get(redis.WithoutCache(WithReadFrom(ctx, ReadMaster)), u.key).Result()
+	if u.client.opts.ReadFrom != ReadMaster || marks.Of(ctx).HasReadFrom {
+		ctx = WithReadFrom(ctx, ReadMaster)
+	}
+	if u.client.opts.Cache != nil {
+		ctx = redis.WithoutCache(ctx)
+	}
+	stored, err = u.client.Get(ctx, u.key).Result()
 	switch {
 	case err == nil:
 		return stored, true, nil

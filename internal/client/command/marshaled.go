@@ -3,7 +3,6 @@ package command
 import (
 	"bytes"
 	"encoding"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -65,7 +64,12 @@ type failure struct{ err error }
 func (f failure) MarshalBinary() ([]byte, error) { return nil, f.err }
 
 func needsMarshaling(cmd redis.Cmder) bool {
-	return slices.ContainsFunc(cmd.Args(), marshals) && !IsMarshaled(cmd)
+	for _, arg := range cmd.Args() {
+		if _, isText := arg.(string); !isText && marshals(arg) {
+			return !IsMarshaled(cmd)
+		}
+	}
+	return false
 }
 
 // Marshal returns a wrapper of cmd whose arguments have marshaled themselves. If there is nothing to marshal, it returns cmd.
@@ -171,25 +175,4 @@ func (b *block) release() {
 	clear(b.args)
 	*b = block{cmds: b.cmds[:0], args: b.args[:0], bytes: b.bytes[:0]}
 	idleBlocks.Put(b)
-}
-
-// Size returns about how many bytes the arguments of cmds have, at most math.MaxInt32. The commands must be marshaled.
-func Size(cmds ...redis.Cmder) int32 {
-	const ofNumber = 8
-	size := 0
-	for _, cmd := range cmds {
-		for _, arg := range cmd.Args() {
-			switch arg := arg.(type) {
-			case string:
-				size += len(arg)
-			case []byte:
-				size += len(arg)
-			case *string:
-				size += len(Text(arg))
-			default:
-				size += ofNumber
-			}
-		}
-	}
-	return int32(min(size, math.MaxInt32))
 }

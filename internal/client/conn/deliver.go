@@ -73,10 +73,17 @@ func (c *Conn) deliverRun(run *piece) (invalid error) {
 }
 
 // takesAtOnce reports whether n plain replies are the next ones of x, and need no further look. It then charges them to the budget
-// of x. c.mu must be locked.
+// of x, or proves its marker. c.mu must be locked.
 func (c *Conn) takesAtOnce(x *RequestBatch, n int, replies []byte) bool {
-	if x.end(x.received+n-1) > c.written || c.check.doubted || x.marker != nil || x.Flags.Has(IsLogin) || c.opts.Listener != nil || x.Budgets != nil {
+	if x.end(x.received+n-1) > c.written || c.check.doubted || x.Flags.Has(IsLogin) || c.opts.Listener != nil || x.Budgets != nil {
 		return false
+	}
+	if x.marker != nil {
+		isQuoted := x.marker.isQuotedBy(replies)
+		if isQuoted {
+			c.markers.prove()
+		}
+		return isQuoted
 	}
 	if token := c.markers.token(); token != nil && len(replies) > len(token) && bytes.Contains(replies, token) {
 		return false

@@ -61,11 +61,12 @@ func IsOwnWrite(args []any) bool {
 	if len(args) < 2 {
 		return false
 	}
-	switch args[0] {
+	name, _ := args[0].(string)
+	switch script, _ := args[1].(string); name {
 	case "evalsha":
-		return args[1] == SetIfUnchanged.SHA || args[1] == DeleteIfUnchanged.SHA
+		return script == SetIfUnchanged.SHA || script == DeleteIfUnchanged.SHA
 	case "eval":
-		return args[1] == SetIfUnchanged.Source || args[1] == DeleteIfUnchanged.Source || args[1] == WriteHash.Source
+		return script == SetIfUnchanged.Source || script == DeleteIfUnchanged.Source || script == WriteHash.Source
 	}
 	return false
 }
