@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -212,21 +211,26 @@ func (c *call) apply(f *flight, a answer) {
 	}
 }
 
-// keepLocks renews the locks of the load until stopRenewal is called.
+// keepLocks renews the locks of the load until stopRenewal is called. Most loads end before the first renewal, so a timer
+// starts the goroutine.
 func (l *load) keepLocks(ctx context.Context) {
-	c := l.call
-	held := slices.DeleteFunc(slices.Clone(l.flights), func(f *flight) bool { return f.uncached })
-	ctx, cancel := c.detached(ctx)
-	var renewing sync.WaitGroup
-	renewing.Go(func() {
-		for len(held) > 0 && sleep.For(ctx, l.locks.life/4) == nil {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	pause, done := l.locks.life/4, make(chan struct{})
+	timer := time.AfterFunc(pause, func() {
+		defer close(done)
+		defer context.AfterFunc(l.call.group.context(), cancel)()
+		held := slices.DeleteFunc(slices.Clone(l.flights), func(f *flight) bool { return f.uncached })
+		for len(held) > 0 && ctx.Err() == nil {
 			held = l.renew(ctx, held)
 			l.locks.deleted = len(held) == 0 && !l.locks.mayHaveExpired()
+			_ = sleep.For(ctx, pause)
 		}
 	})
 	l.locks.stopRenewal = func() {
 		cancel()
-		renewing.Wait()
+		if !timer.Stop() {
+			<-done
+		}
 	}
 }
 
@@ -303,19 +307,18 @@ func (l *load) store(ctx context.Context, rows []Row) []storeOutcome {
 	defer expire()
 	attempt, cancel := c.limit(attempt, len(at))
 	defer cancel()
-	tried := make(chan []int, 1)
+	failed := send(attempt, at, outcomes)
+	if len(failed) == 0 {
+		return outcomes
+	}
 	done := c.inBackground(ctx, l.locks.life, func(ctx context.Context) {
-		failed := send(attempt, at, outcomes)
-		tried <- failed
-		if len(failed) > 0 {
-			var left []*flight
-			for _, n := range send(ctx, failed, make([]storeOutcome, len(rows))) {
-				left = append(left, l.flights[n])
-			}
-			awaitRelease(c.release(ctx, left, l.locks.token))
+		var left []*flight
+		for _, n := range send(ctx, failed, make([]storeOutcome, len(rows))) {
+			left = append(left, l.flights[n])
 		}
+		awaitRelease(c.release(ctx, left, l.locks.token))
 	})
-	for _, n := range <-tried {
+	for _, n := range failed {
 		c.noteMistake(outcomes[n].err)
 		if replyText(outcomes[n].err) == "" {
 			done = nil // do not wait again for a shard that has failed
