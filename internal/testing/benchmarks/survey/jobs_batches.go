@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
@@ -167,9 +168,15 @@ func (c *contest) raceSequence(ours func(int) (int, error), cmd command) {
 // scanCount is the COUNT of each scan.
 const scanCount = 1000
 
+// These say how many masters a peer scans at the same time.
+const (
+	inTurn    = 1
+	allAtOnce = -1
+)
+
 func scanAll(c *contest) {
 	client := c.slotmesh()
-	c.raceScan(func(int) (right int, _ error) {
+	c.raceScan(allAtOnce, func(int) (right int, _ error) {
 		for key, err := range client.ScanAll(c.ctx, "key:*", slotmesh.WithScanCount(scanCount)) {
 			must(err)
 			right += countKeys(key)
@@ -178,10 +185,10 @@ func scanAll(c *contest) {
 	})
 }
 
-// scan has one cursor for the whole cluster, which no peer offers.
+// scan has one cursor for the whole cluster, which no peer offers. The peers do the same work: they scan one master after the other.
 func scan(c *contest) {
 	client := c.slotmesh()
-	c.raceScan(func(int) (right int, _ error) {
+	c.raceScan(inTurn, func(int) (right int, _ error) {
 		keys := client.Scan(c.ctx, 0, "key:*", scanCount).Iterator()
 		for key := range keys.Vals(c.ctx) {
 			right += countKeys(key)
@@ -197,12 +204,12 @@ func countKeys(found ...string) (right int) {
 	return right
 }
 
-func (c *contest) raceScan(ours func(int) (int, error)) {
+func (c *contest) raceScan(atOnce int, ours func(int) (int, error)) {
 	c.makeKeys(c.count)
 	c.storeValues()
 	c.raceCalls(call{ourName, ours},
-		c.scanWithGoRedis(func(_ *redis.Client, page []string) (int, error) { return countKeys(page...), nil }),
-		c.scanWithRueidis(func(_ rueidis.Client, page []string) (int, error) { return countKeys(page...), nil }))
+		c.scanWithGoRedis(atOnce, func(_ *redis.Client, page []string) (int, error) { return countKeys(page...), nil }),
+		c.scanWithRueidis(atOnce, func(_ rueidis.Client, page []string) (int, error) { return countKeys(page...), nil }))
 }
 
 func unlinkAll(c *contest) {
@@ -214,7 +221,7 @@ func unlinkAll(c *contest) {
 			deleted, err := client.UnlinkAll(c.ctx, "key:*", slotmesh.WithScanCount(scanCount))
 			return int(deleted), err
 		}},
-		c.scanWithGoRedis(func(master *redis.Client, page []string) (int, error) {
+		c.scanWithGoRedis(allAtOnce, func(master *redis.Client, page []string) (int, error) {
 			p := master.Pipeline()
 			for _, key := range page {
 				p.Unlink(c.ctx, key)
@@ -222,7 +229,7 @@ func unlinkAll(c *contest) {
 			replies, _ := p.Exec(c.ctx) // each reply has its error
 			return unlink.countGoRedis(0, replies...)
 		}),
-		c.scanWithRueidis(func(master rueidis.Client, page []string) (int, error) {
+		c.scanWithRueidis(allAtOnce, func(master rueidis.Client, page []string) (int, error) {
 			commands := make(rueidis.Commands, len(page))
 			for j, key := range page {
 				commands[j] = master.B().Unlink().Key(key).Build()
@@ -231,13 +238,18 @@ func unlinkAll(c *contest) {
 		}))
 }
 
-// scanWithGoRedis and scanWithRueidis return a call that scans all masters at once, and adds up the results of `visit`.
+// scanWithGoRedis and scanWithRueidis return a call that scans all masters, and adds up the results of `visit`.
 
-func (c *contest) scanWithGoRedis(visit func(master *redis.Client, page []string) (int, error)) call {
+func (c *contest) scanWithGoRedis(atOnce int, visit func(master *redis.Client, page []string) (int, error)) call {
 	client := c.goRedis().(*redis.ClusterClient)
 	return call{"go-redis", func(int) (int, error) {
 		var right atomic.Int64
+		var turn sync.Mutex
 		err := client.ForEachMaster(c.ctx, func(ctx context.Context, master *redis.Client) error {
+			if atOnce == inTurn {
+				turn.Lock()
+				defer turn.Unlock()
+			}
 			return scanPages(&right, func(cursor uint64) (int, uint64) {
 				page, next, err := master.Scan(ctx, cursor, "key:*", scanCount).Result()
 				must(err)
@@ -248,11 +260,12 @@ func (c *contest) scanWithGoRedis(visit func(master *redis.Client, page []string
 	}}
 }
 
-func (c *contest) scanWithRueidis(visit func(master rueidis.Client, page []string) (int, error)) call {
+func (c *contest) scanWithRueidis(atOnce int, visit func(master rueidis.Client, page []string) (int, error)) call {
 	client := c.rueidis()
 	return call{"rueidis", func(int) (int, error) {
 		var right atomic.Int64
 		var group errgroup.Group
+		group.SetLimit(atOnce)
 		for _, master := range client.Nodes() {
 			group.Go(func() error {
 				return scanPages(&right, func(cursor uint64) (int, uint64) {
