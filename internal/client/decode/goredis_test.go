@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -134,6 +135,16 @@ func TestManyRepliesAreDecodedAtOnce(t *testing.T) {
 func TestCutNamesWrongNumbersOfReplies(t *testing.T) {
 	for _, raw := range []string{"", "+OK", "$5\r\nhel", "garbage\r\n", "*2\r\n:1\r\n", ":1\r\n:2\r\n"} {
 		require.Error(t, Cut([]byte(raw), 1, func(int, []byte) {}), "%q", raw)
+	}
+}
+
+func TestCutFindsPlainAndOtherRepliesInAnyOrder(t *testing.T) {
+	replies := []string{":-7\r\n", "+OK\r\n", "$0\r\n\r\n", "$4\r\n:1\r\n\r\n", "+OKAY\r\n", "$-1\r\n", "*1\r\n:1\r\n", "-ERR no\r\n"}
+	for first := range replies {
+		want := slices.Concat(replies[first:], replies[:first])
+		got := make([]string, len(want))
+		require.NoError(t, Cut([]byte(strings.Join(want, "")), len(want), func(i int, reply []byte) { got[i] = string(reply) }))
+		require.Equal(t, want, got)
 	}
 }
 

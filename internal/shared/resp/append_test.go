@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/big"
 	"net"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -97,6 +98,20 @@ func TestAppendBulkHeader(t *testing.T) {
 		got, err := resp.AppendArg(nil, text)
 		require.NoError(t, err)
 		require.Equal(t, string(resp.AppendBulk(nil, []byte(text))), string(got))
+	}
+}
+
+func TestAppendBulkWritesOnlyItsOwnBytesWhateverTheRoom(t *testing.T) {
+	for n := range 103 {
+		text := strings.Repeat("v", n)
+		want := "before$" + strconv.Itoa(n) + "\r\n" + text + "\r\n"
+		for size := len(want) - 1; size < len(want)+4; size++ {
+			buf := []byte("before" + strings.Repeat("#", size-6))
+			require.Equal(t, want, string(resp.AppendBulk(buf[:6:size], text)))
+			if size > len(want) {
+				require.Equal(t, strings.Repeat("#", size-len(want)), string(buf[len(want):]))
+			}
+		}
 	}
 }
 

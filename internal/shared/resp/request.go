@@ -17,6 +17,10 @@ func AppendRequest(dst []byte, args []any) ([]byte, error) {
 	start := len(dst)
 	dst = AppendArray(dst, len(args))
 	for _, arg := range args {
+		if text, ok := arg.(string); ok { // the usual argument saves a call
+			dst = AppendBulk(dst, text)
+			continue
+		}
 		var err error
 		if dst, err = AppendArg(dst, arg); err != nil {
 			return dst[:start], err
@@ -37,6 +41,10 @@ func AppendArg(dst []byte, arg any) ([]byte, error) {
 		if arg != nil {
 			return AppendBulk(dst, *arg), nil
 		}
+	case int:
+		return appendIntBulk(dst, int64(arg)), nil
+	case int64:
+		return appendIntBulk(dst, arg), nil
 	}
 	start := len(dst)
 	dst, err := AppendText(dst, arg)
@@ -92,27 +100,29 @@ func toBulk(dst []byte, start int) []byte {
 // AppendBulk appends text to dst as a RESP bulk string.
 func AppendBulk[T ~string | ~[]byte](dst []byte, text T) []byte {
 	const most = 5 + 2 // a text under 100 bytes needs at most 5 bytes for the header ("$99\r\n") and 2 for the final CRLF
-	n := len(text)
-	if n >= 100 || cap(dst)-len(dst) < n+most {
+	at, n := len(dst), len(text)
+	if n >= 100 || cap(dst)-at < n+most {
 		dst = AppendBulkHeader(dst, n)
 		dst = append(dst, text...)
 		return append(dst, "\r\n"...)
 	}
-	// Fast path for short texts, which are the most common. This code is faster than AppendBulkHeader.
-	at := len(dst)
-	dst = dst[:at+n+most]
-	tail := dst[at:]
-	tail[0] = byte(Bulk)
-	i := 1
-	if n >= 10 {
-		tail[1] = byte('0' + n/10)
-		i = 2
+	// Fast path for short texts, which are the most common. Arrays need one check of their bounds, instead of one for each byte.
+	header := (*[5]byte)(dst[at : at+5])
+	if length := byte(n); length < 10 {
+		*header, at = [5]byte{byte(Bulk), '0' + length, '\r', '\n'}, at+4
+	} else {
+		*header, at = [5]byte{byte(Bulk), '0' + length/10, '0' + length%10, '\r', '\n'}, at+5
 	}
-	tail[i], tail[i+1], tail[i+2] = byte('0'+n%10), '\r', '\n'
-	i += 3
-	i += copy(tail[i:], text)
-	tail[i], tail[i+1] = '\r', '\n'
-	return dst[:at+i+2]
+	dst = dst[:at+n+2]
+	*(*[2]byte)(dst[at+n:]) = [2]byte{'\r', '\n'}
+	copy(dst[at:at+n], text)
+	return dst
+}
+
+// appendIntBulk appends a number as a RESP bulk string.
+func appendIntBulk(dst []byte, n int64) []byte {
+	var digits [20]byte
+	return AppendBulk(dst, strconv.AppendInt(digits[:0], n, 10))
 }
 
 // AppendBulkHeader appends the header for a bulk string of n bytes to dst. The caller appends the text and "\r\n".
