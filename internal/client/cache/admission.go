@@ -7,7 +7,7 @@ import "sync/atomic"
 // A nearly full cache stores a reply only when the same read misses for the second time within a short period. So a
 // key that is read only once does not evict a popular key, and the server does not have to track it.
 func (s *Store) admits(hash uint32) bool {
-	if !s.bytes.isNearlyUsed() && !s.entries.isNearlyUsed() {
+	if !s.bytes.isNearlyUsed(-s.decodedBytes.Load()) && !s.entries.isNearlyUsed(0) {
 		return true
 	}
 	s.recent.resize(int(s.entries.used.Load()))

@@ -19,12 +19,13 @@ type entry struct {
 	hash, keyHash uint32
 
 	// A cache hit reads only the following fields. They are adjacent, so that few CPU cache lines must be loaded.
-	id      string        // the key, followed by the rest of the command (see appendVariant)
+	idData  *byte         // with idLen instead of a string, which would move the entry to the next size class of the allocator
 	state   atomic.Uint32 // written under shard.mu
 	uses    atomic.Uint32 // recent hits, up to maxUses
 	source  atomic.Pointer[source]
 	readAt  time.Duration // when the entry was reserved, just before the read was sent; the age of the value is counted from here
 	epoch   uint64        // value of the counter events.epoch just before the read was sent
+	idLen   uint16
 	keyLen  uint16
 	slot    uint16
 	inBatch bool // a batch has reserved the entry; it may be filled late, because the batch also waits for other nodes
@@ -32,6 +33,8 @@ type entry struct {
 	// The fields below are set before the field `state` changes from `reserved` to `ready` or `bypassed`.
 	reply   []byte
 	expires time.Duration
+
+	decoded atomic.Pointer[decoded] // nil unless View.KeepDecoded has set it; written under shard.mu
 }
 
 // shortID is the maximum length in bytes of an id that is stored in the same allocation as its entry.
@@ -50,7 +53,7 @@ func newEntry(n *name) (e *entry) {
 		e, id = &both.entry, both.text[:0]
 	}
 	id = append(append(id, n.key...), n.variant...)
-	e.id, e.keyLen = unsafe.String(unsafe.SliceData(id), len(id)), uint16(len(n.key))
+	e.idData, e.idLen, e.keyLen = unsafe.SliceData(id), uint16(len(id)), uint16(len(n.key))
 	e.hash, e.keyHash, e.slot = n.hash, n.keyHash, hashtag.Slot(n.key)
 	return e
 }
@@ -63,10 +66,13 @@ const (
 	removed
 )
 
-func (e *entry) key() string { return e.id[:e.keyLen] }
+// id returns the key, followed by the rest of the command: see appendVariant.
+func (e *entry) id() string { return unsafe.String(e.idData, e.idLen) }
+
+func (e *entry) key() string { return unsafe.String(e.idData, e.keyLen) }
 
 // isGet reports whether e holds the reply to a GET. MGET uses the same entries.
-func (e *entry) isGet() bool { return len(e.id) == int(e.keyLen) }
+func (e *entry) isGet() bool { return e.idLen == e.keyLen }
 
 // isStored reports whether e has been filled and not removed. Only such entries count towards the size limits.
 func (e *entry) isStored() bool {
@@ -74,10 +80,10 @@ func (e *entry) isStored() bool {
 	return state == ready || state == bypassed
 }
 
-// size estimates the memory used by e, including the padding that the allocator adds to e and e.id.
+// size estimates the memory used by e, including the padding that the allocator adds to e and its id. It leaves out e.decoded.
 func (e *entry) size() int64 {
 	const padding, inRecentMisses = 24, 8
-	size := int(unsafe.Sizeof(*e)) + len(e.id) + len(e.id)/8 + padding + cap(e.reply) + tableBytes + inRecentMisses
+	size := int(unsafe.Sizeof(*e)) + int(e.idLen) + int(e.idLen)/8 + padding + cap(e.reply) + tableBytes + inRecentMisses
 	if !e.isGet() {
 		size += tableBytes
 	}
@@ -118,7 +124,7 @@ func (s *Store) hashesOf(key string, variant []byte) (hash, keyHash uint32) {
 }
 
 func (n *name) matches(e *entry) bool {
-	return e.key() == n.key && e.id[e.keyLen:] == string(n.variant)
+	return e.key() == n.key && e.id()[e.keyLen:] == string(n.variant)
 }
 
 // reserve inserts an empty entry with the name n, and returns it. The caller must fill this entry.
@@ -186,6 +192,7 @@ func (s *Store) remove(sh *shard, e *entry) {
 	if e.isStored() {
 		sh.count(e, -1)
 		s.refund(e.size())
+		s.dropDecoded(sh, e)
 		if s.isOrphan(e) {
 			s.dropped.Add(1)
 		}

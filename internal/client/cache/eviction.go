@@ -29,9 +29,10 @@ func (b *budget) take(n int64) bool {
 
 func (b *budget) isExceeded() bool { return b.used.Load() > b.limit.Load() }
 
-func (b *budget) isNearlyUsed() bool {
+// isNearlyUsed reports whether little room would be left if the usage changed by n.
+func (b *budget) isNearlyUsed(n int64) bool {
 	limit := b.limit.Load()
-	return b.used.Load() >= limit-limit/16
+	return b.used.Load()+n >= limit-limit/16
 }
 
 // setLimits sets the limits for a cluster with the given number of masters.
@@ -53,7 +54,7 @@ func (s *Store) charge(size int64) bool {
 		}
 	}
 	for !s.bytes.take(size) {
-		if size > s.bytes.limit.Load() || !s.evict() {
+		if size > s.bytes.limit.Load() || !s.freeBytes() {
 			s.entries.used.Add(-1)
 			return false
 		}
@@ -69,9 +70,14 @@ func (s *Store) refund(size int64) {
 
 // trim evicts entries after the limits have become lower.
 func (s *Store) trim() {
-	for (s.bytes.isExceeded() || s.entries.isExceeded()) && s.evict() {
+	for s.entries.isExceeded() && s.evict() {
+	}
+	for s.bytes.isExceeded() && s.freeBytes() {
 	}
 }
+
+// freeBytes frees some memory, or returns false if it finds none. It evicts an entry only if no decoded reply is left.
+func (s *Store) freeBytes() bool { return s.dropSomeDecoded() || s.evict() }
 
 // A position is the cursor of the eviction scan. It names a shard, and a cell in that shard's hash table byRead. The
 // scan visits the cells in shuffled order, so the field `cell` is the number of cells that it has already visited in

@@ -43,7 +43,7 @@ func (c *Call) answer(r Round, i int, mayWait bool) {
 	q := &c.Reads[i]
 	reply, verdict := c.Lookup(q, r.Tracks(i))
 	switch {
-	case verdict == Hit && r.Take(i, reply, c.store.SharesValues() && !q.isList): // the reply to a list is in a buffer of c
+	case verdict == Hit && r.Take(i, reply, c.SharesValues() && !q.isList): // the reply to a list is in a buffer of c
 		r.Note(q.Keys(), true, q.Age)
 		return
 	case verdict == Wait && mayWait:

@@ -7,7 +7,7 @@ import (
 
 const shardBits = 6
 
-// A shard is one partition of the cache. The hash of a key selects its shard.
+// A shard is one partition of the cache. The hash of a key selects its shard. It has the size of a CPU cache line.
 type shard struct {
 	byRead *atomic.Pointer[table] // all entries of the shard, by key and command; points into Store.tables; lock mu to change the table
 
@@ -16,11 +16,11 @@ type shard struct {
 	// one for each field that was read with HGET. The entry for GET is not in the list, because the key alone is
 	// enough to find that entry in byRead.
 	byKey     *table
-	lists     int     // number of linked lists in byKey
-	linked    int     // number of entries in byRead, including reserved ones
-	stored    int64   // number of entries that have been filled: see entry.isStored
-	readTimes int64   // sum of readAt over the stored entries, in milliseconds
-	_         [8]byte // padding to the size of a CPU cache line
+	lists     int   // number of linked lists in byKey
+	linked    int   // number of entries in byRead, including reserved ones
+	stored    int64 // number of entries that have been filled: see entry.isStored
+	readTimes int64 // sum of readAt over the stored entries, in milliseconds
+	decoded   int   // number of entries that have a decoded reply
 }
 
 func (sh *shard) init(byRead *atomic.Pointer[table]) {

@@ -65,9 +65,6 @@ type Options struct {
 	ShareValues bool
 }
 
-// SharesValues reports whether the result of a hit may point into the stored reply, which never changes.
-func (s *Store) SharesValues() bool { return s.opts.ShareValues }
-
 // unlimited is the value of a limit that is switched off. It is well below MaxInt64, so that adding a few limits
 // cannot overflow.
 const unlimited = math.MaxInt64 / 4
@@ -97,6 +94,7 @@ type Store struct {
 	noCluster atomic.Bool // the slot map is that of a server without cluster mode, so no slot moves
 
 	bytes, entries budget
+	decodedBytes   atomic.Int64 // the part of bytes.used that decoded replies take
 	recent         recentMisses
 
 	evicting sync.Mutex

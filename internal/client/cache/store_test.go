@@ -30,13 +30,17 @@ func put(l *Link, key, variant string, reply []byte) {
 	}
 }
 
-// read simulates a cached read. On a hit it returns the reply. On a miss it fills the entry if the cache admits it.
+const decodedSize = 1000
+
+// read simulates a cached read. On a hit it offers a decoded value, and returns the reply. On a miss it fills the entry if the cache admits it.
 func read(l *Link, key, variant string) []byte {
 	var v View
 	v.Open(context.Background(), l.store, false)
 	n := l.store.nameOf(key, []byte(variant))
 	switch e, verdict := v.judge(&n); verdict {
 	case Hit:
+		v.peeked = e
+		v.KeepDecoded(key, decodedSize)
 		return e.reply
 	case Fetch:
 		put(l, key, variant, []byte(key+"/"+variant))
@@ -98,7 +102,12 @@ func TestFullCacheKeepsPopularKeysAndAcceptsNewOnes(t *testing.T) {
 }
 
 func TestConcurrentChangesKeepTheCountsRight(t *testing.T) {
-	s, seed := New(Options{MaxEntries: 800}, nil), testseed.First(t)
+	t.Run("entries", func(t *testing.T) { changeConcurrently(t, Options{MaxEntries: 800}) })
+	t.Run("bytes", func(t *testing.T) { changeConcurrently(t, Options{MaxBytes: 150_000}) })
+}
+
+func changeConcurrently(t *testing.T, opts Options) {
+	s, seed := New(opts, nil), testseed.First(t)
 	var callers sync.WaitGroup
 	for i := range uint64(4) {
 		callers.Go(func() {
@@ -123,7 +132,9 @@ func TestConcurrentChangesKeepTheCountsRight(t *testing.T) {
 	require.Positive(t, s.Stats().Evictions)
 	s.sweep(math.MaxInt64)
 	require.Equal(t, []int64{0, 0}, []int64{s.Stats().Entries, s.Stats().Bytes})
+	require.Zero(t, s.decodedBytes.Load())
 	for i := range s.shards {
+		require.Zero(t, s.shards[i].decoded)
 		require.Zero(t, s.shards[i].linked)
 		require.Zero(t, s.shards[i].lists)
 		require.Zero(t, s.shards[i].readTimes)

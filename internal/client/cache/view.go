@@ -127,5 +127,8 @@ func (v *View) Peek(info *command.Info, args []any) (verdict Verdict) {
 // Reply returns the reply of a hit. The caller must not modify it.
 func (v *View) Reply() []byte { return v.peeked.reply }
 
+// SharesValues reports whether the result of a hit may point into the stored reply, which never changes.
+func (v *View) SharesValues() bool { return v.store.opts.ShareValues }
+
 // Age returns the age of the cached reply after a cache hit.
 func (v *View) Age() time.Duration { return max(0, v.now-v.peeked.readAt) }

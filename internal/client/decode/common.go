@@ -16,9 +16,7 @@ func (d *Decoder) Reply(cmd redis.Cmder, raw []byte, keep bool) error {
 	return d.reply(cmd, raw, keep, false)
 }
 
-// Shared is like Reply, for a buffer that other calls decode too, and that never changes. Any string may point into it.
-func (d *Decoder) Shared(cmd redis.Cmder, raw []byte) error { return d.reply(cmd, raw, true, true) }
-
+// reply is Reply. With `share`, other calls decode the same buffer, which never changes, and any string may point into it.
 func (d *Decoder) reply(cmd redis.Cmder, raw []byte, keep, share bool) error {
 	switch cmd := cmd.(type) { // shortcuts for the usual replies to GET, SET and INCR, and for raw replies
 	case *redis.IntCmd:

@@ -35,10 +35,57 @@ func TestHitsShareMemoryOnlyWithTheOption(t *testing.T) {
 				var first, second string
 				require.Zero(f.T, f.sent(func() { first, second = read(), read() }), name)
 				require.Equal(f.T, []string{"old", "old"}, []string{first, second}, name)
-				require.Equal(f.T, share, unsafe.StringData(first) == unsafe.StringData(second), name)
+				isImmutable := name == "hgetall" || name == "hmget" // see TestNoCallerCanChangeACachedHash
+				require.Equal(f.T, share || isImmutable, unsafe.StringData(first) == unsafe.StringData(second), name)
 			}
 		}, change)
 	}
+}
+
+// These decoders modify the bytes that they get.
+type (
+	binaryEraser struct{}
+	textEraser   struct{}
+)
+
+func (*binaryEraser) UnmarshalBinary(data []byte) error { clear(data); return nil }
+func (*textEraser) UnmarshalText(data []byte) error     { clear(data); return nil }
+
+// Hits share the strings of a hash, so go-redis must never hand them out as bytes.
+func TestNoCallerCanChangeACachedHash(t *testing.T) {
+	embedded(t, func(f *fixture) {
+		want := map[string]string{"bytes": "old", "binary": "old", "text": "old"}
+		require.NoError(f.T, f.cached.HSet(f.ctx, "hash", want).Err())
+		var row struct {
+			Bytes  []byte       `redis:"bytes"`
+			Binary binaryEraser `redis:"binary"`
+			Text   textEraser   `redis:"text"`
+		}
+		readAndErase := func() {
+			all := f.cached.HGetAll(f.ctx, "hash")
+			require.Equal(f.T, want, all.Val())
+			require.NoError(f.T, all.Scan(&row))
+			clear(row.Bytes)
+			clear(all.Val())
+
+			some := f.cached.HMGet(f.ctx, "hash", "bytes", "binary", "text", "missing")
+			require.Equal(f.T, []any{"old", "old", "old", nil}, some.Val())
+			require.NoError(f.T, some.Scan(&row))
+			clear(row.Bytes)
+			clear(some.Val())
+		}
+		readAndErase()
+		for range 3 {
+			require.Zero(f.T, f.sent(readAndErase))
+		}
+
+		require.NoError(f.T, f.cached.HSet(f.ctx, "hash", "bytes", "new").Err())
+		require.Zero(f.T, f.cached.Stats().Cache.Bytes)
+		for range 3 {
+			require.Equal(f.T, "new", f.cached.HGetAll(f.ctx, "hash").Val()["bytes"])
+			require.Equal(f.T, "new", f.cached.HMGet(f.ctx, "hash", "bytes").Val()[0])
+		}
+	})
 }
 
 // The reply to an MGET within one slot is put together in a buffer that the next call uses again.
