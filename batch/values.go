@@ -11,8 +11,8 @@ import (
 
 // Values holds the results of [MGet] or [JSONMGet].
 //
-// Small values can share memory, so one that you keep can hold up to 4 KiB. The values of all other reads share
-// nothing.
+// Small values can share memory, so one that you keep can hold up to 4 KiB. The positions of a repeated key can share
+// their value. The values of all other reads share nothing.
 type Values struct {
 	Outcomes
 	keys       []string
