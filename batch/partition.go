@@ -23,26 +23,24 @@ type subset struct {
 
 func (s subset) slot(i int) uint16 { return s.cmd.slot(s.at[i]) }
 
-// newPlan is like NewPlan, but takes the slots of n keys from a slotSource, and builds the plan in the buffers of mem.
-func newPlan(m *slotmap.Map, n int, keys slotSource, mem *planMemory) Plan {
-	parts, groups := mem.groupByNode(m, mem.partition(n, keys))
-	return Plan{keys: n, masters: len(m.Shards()), groups: groups, parts: parts}
-}
+// slotTables is a pool of tables with a number for each slot. A table must be zeroed before it returns to the pool.
+var slotTables = sync.Pool{New: func() any { return new(slotTable) }}
 
-// slotTables is a pool of lookup tables for planMemory.partition. For each slot, a table holds the index of the slot's
-// Part plus one. Zero means that the slot has no Part yet. A table must be zeroed before it returns to the pool.
-var slotTables = sync.Pool{New: func() any { return new([hashtag.Slots]uint16) }}
+type slotTable [hashtag.Slots]uint32
+
+func (t *slotTable) of(slot uint16) *uint32 { return &t[slot%hashtag.Slots] } // the remainder saves a check of the bounds
 
 // A planMemory holds reusable buffers for a Plan and its requests. Building a new plan in these buffers invalidates
 // the previous plan.
 type planMemory struct {
-	parts, sorted []Part
-	partOf        []uint16
-	positions     []int
-	groups        []Group
-	perKey        perKeyMemory
-	rounds        rounds
-	senders       []sender
+	slotOf    []uint16 // by the position of the key
+	slots     []uint16 // each once, in the order in which they first appear
+	parts     []Part
+	positions []int
+	groups    []Group
+	perKey    perKeyMemory
+	rounds    rounds
+	senders   []sender
 }
 
 var planMemories = sync.Pool{New: func() any { return new(planMemory) }}
@@ -66,76 +64,76 @@ func (mem *planMemory) recycle() {
 // resize returns s with n elements, whose contents are undefined.
 func resize[E any](s []E, n int) []E { return slices.Grow(s[:0], n)[:n] }
 
-// partition groups n keys by slot. The slots are in the order in which they first appear.
-func (mem *planMemory) partition(n int, keys slotSource) []Part {
-	table := slotTables.Get().(*[hashtag.Slots]uint16)
-	mem.partOf, mem.positions = resize(mem.partOf, n), resize(mem.positions, n)
-	parts, partOf, positions := slices.Grow(mem.parts[:0], min(n, hashtag.Slots)), mem.partOf, mem.positions
-	clear(positions)
-	sizes := positions // number of keys per part; shares memory with `positions`, which is filled later
-	for i := range n {
-		s := keys.slot(i)
-		if table[s] == 0 {
-			parts = append(parts, Part{Slot: s})
-			table[s] = uint16(len(parts))
-		}
-		partOf[i] = table[s] - 1
-		sizes[partOf[i]]++
+// newPlan is like NewPlan, but takes the slots of n keys from a slotSource, and builds the plan in the buffers of mem.
+//
+// It is a counting sort by node and by slot, which writes each part and each position once.
+func newPlan(m *slotmap.Map, n int, keys slotSource, mem *planMemory) Plan {
+	table := slotTables.Get().(*slotTable)
+	slotOf, slots := mem.countKeys(n, keys, table)
+	var few [16]int
+	next := append(few[:0], make([]int, len(m.Shards())+1)...) // by the result of m.Index plus one
+	for _, slot := range slots {
+		next[m.Index(slot)+1]++
 	}
-	taken := 0
-	for i := range parts {
-		table[parts[i].Slot] = 0
-		size := sizes[i]
-		parts[i].Keys = positions[taken : taken : taken+size]
-		taken += size
+	mem.makeGroups(m, next)
+
+	// The table now changes from the number of a slot's keys to the index of its next position.
+	parts, positions, taken := mem.parts, mem.positions, uint32(0)
+	for _, slot := range slots {
+		at, first := &next[m.Index(slot)+1], taken
+		taken += *table.of(slot)
+		parts[*at] = Part{Slot: slot, Keys: positions[first:taken:taken]}
+		*at, *table.of(slot) = *at+1, first
+	}
+	for i, slot := range slotOf {
+		positions[*table.of(slot)] = i
+		*table.of(slot)++
+	}
+	for _, slot := range slots {
+		*table.of(slot) = 0
 	}
 	slotTables.Put(table)
-	mem.parts = parts
-	for i, p := range partOf {
-		parts[p].Keys = append(parts[p].Keys, i)
-	}
-	return parts
+	return Plan{keys: n, masters: len(m.Shards()), groups: mem.groups, parts: parts}
 }
 
-// groupByNode groups parts by the master of their slots, in the order of the slot map. Slots
-// without a master come last.
-func (mem *planMemory) groupByNode(m *slotmap.Map, parts []Part) ([]Part, []Group) {
-	if len(parts) == 0 {
-		return nil, nil
+// countKeys counts the keys of each slot in the table, and returns mem.slotOf and mem.slots. It makes room for the parts.
+func (mem *planMemory) countKeys(n int, keys slotSource, table *slotTable) (slotOf, slots []uint16) {
+	slotOf, slots = resize(mem.slotOf, n), resize(mem.slots, min(n, hashtag.Slots))
+	for i := range slotOf {
+		slotOf[i] = keys.slot(i)
+	}
+	found := 0
+	for _, slot := range slotOf {
+		if *table.of(slot) == 0 {
+			slots[found] = slot
+			found++
+		}
+		*table.of(slot)++
+	}
+	mem.slotOf, mem.slots = slotOf, slots[:found]
+	mem.positions, mem.parts = resize(mem.positions, n), resize(mem.parts, found)
+	return mem.slotOf, mem.slots
+}
+
+// makeGroups divides mem.parts among the nodes, in the order of the slot map. Slots without a master come last.
+//
+// sizes[0] is the number of those slots, and sizes[i+1] the number of parts for shard i. Each becomes the index of the group's first part.
+func (mem *planMemory) makeGroups(m *slotmap.Map, sizes []int) {
+	mem.groups = mem.groups[:0]
+	taken := 0
+	add := func(addr string, size *int) {
+		first := taken
+		taken += *size
+		if taken > first {
+			mem.groups = append(mem.groups, Group{Addr: addr, Parts: mem.parts[first:taken:taken]})
+		}
+		*size = first
 	}
 	shards := m.Shards()
-	var few [16]int
-	sizes := append(few[:0], make([]int, len(shards)+1)...)
-	node := func(p Part) int {
-		if i := m.Index(p.Slot); i >= 0 {
-			return i
-		}
-		return len(shards)
+	for i := range shards {
+		add(shards[i].Master.Addr, &sizes[i+1])
 	}
-	for _, p := range parts {
-		sizes[node(p)]++
-	}
-	sorted := resize(mem.sorted, len(parts))
-	groups := slices.Grow(mem.groups[:0], len(sizes))
-	taken := 0
-	for i, size := range sizes {
-		if size == 0 {
-			continue
-		}
-		addr := ""
-		if i < len(shards) {
-			addr = shards[i].Master.Addr
-		}
-		groups = append(groups, Group{Addr: addr, Parts: sorted[taken : taken : taken+size]})
-		taken += size
-		sizes[i] = len(groups) // reuse sizes[i]: it now holds the index of the group, plus one
-	}
-	for _, p := range parts {
-		g := &groups[sizes[node(p)]-1]
-		g.Parts = append(g.Parts, p)
-	}
-	mem.sorted, mem.groups = sorted, groups
-	return sorted, groups
+	add("", &sizes[0])
 }
 
 // perKeyMemory holds the buffers of onePartPerKey.

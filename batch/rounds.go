@@ -73,23 +73,23 @@ type cutter struct {
 // fit reports whether each group is small enough to be sent as a single pipeline.
 func (c *cutter) fit(groups []Group) bool {
 	for _, g := range groups {
-		if c.limits.Keys > 0 && g.Keys() > c.limits.Keys {
-			return false
+		keys, bytes := 0, 0
+		for _, part := range g.Parts {
+			keys += len(part.Keys)
+			for _, i := range part.Keys {
+				bytes += c.cmd.size(i)
+			}
 		}
-		if c.limits.Bytes > 0 && c.size(g) > c.limits.Bytes {
+		if c.limits.areExceededBy(keys, bytes) {
 			return false
 		}
 	}
 	return true
 }
 
-func (c *cutter) size(g Group) (n int) {
-	for _, part := range g.Parts {
-		for _, i := range part.Keys {
-			n += c.cmd.size(i)
-		}
-	}
-	return n
+// areExceededBy reports whether a pipeline of that size is too large.
+func (l Limits) areExceededBy(keys, bytes int) bool {
+	return (l.Keys > 0 && keys > l.Keys) || (l.Bytes > 0 && bytes > l.Bytes)
 }
 
 // pipeline removes the keys for the next pipeline from the group, and returns them. It takes as many keys as fit,
@@ -99,8 +99,7 @@ func (c *cutter) pipeline(g *Group) (taken []Part) {
 	for n, part := range g.Parts {
 		for k, i := range part.Keys {
 			size := c.cmd.size(i)
-			full := (c.limits.Keys > 0 && keys == c.limits.Keys) || (c.limits.Bytes > 0 && bytes+size > c.limits.Bytes)
-			if full && keys > 0 {
+			if keys > 0 && c.limits.areExceededBy(keys+1, bytes+size) {
 				taken, g.Parts = g.Parts[:n:n], g.Parts[n:]
 				if k > 0 {
 					taken = append(taken, part.cut(0, k))
