@@ -20,14 +20,15 @@ func (w *requests) dropRepeats() {
 	if !isMGet || !w.divisible || w.hooks != nil || r.bytes != nil {
 		return
 	}
-	for p, part := range w.parts {
-		if len(part.Keys) < 2 || !r.values.hasRepeats(part.Keys) {
+	all := w.parts
+	for p := range all {
+		if len(all[p].Keys) < 2 || !r.values.hasRepeats(all[p].Keys) {
 			continue
 		}
 		if w.withRepeats == nil {
-			w.withRepeats, w.parts = w.parts, slices.Clone(w.parts)
+			w.withRepeats, w.parts = all, slices.Clone(all)
 		}
-		w.parts[p].Keys = slices.CompactFunc(slices.Clone(part.Keys), r.values.isSameKey)
+		w.parts[p].Keys = slices.CompactFunc(slices.Clone(all[p].Keys), r.values.isSameKey)
 	}
 }
 
