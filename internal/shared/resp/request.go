@@ -2,7 +2,6 @@ package resp
 
 import (
 	"encoding"
-	"encoding/binary"
 	"net"
 	"slices"
 	"strconv"
@@ -18,10 +17,12 @@ func AppendRequest(dst []byte, args []any) ([]byte, error) {
 	start := len(dst)
 	dst = AppendArray(dst, len(args))
 	for _, arg := range args {
+		if text, ok := arg.(string); ok { // the usual argument saves a call
+			dst = AppendBulk(dst, text)
+			continue
+		}
 		var err error
-		if text, ok := arg.(string); ok && len(text) < len(shortHeaders) {
-			dst = append(append(appendShortHeader(dst, len(text)), text...), "\r\n"...)
-		} else if dst, err = AppendArg(dst, arg); err != nil {
+		if dst, err = AppendArg(dst, arg); err != nil {
 			return dst[:start], err
 		}
 	}
@@ -41,9 +42,9 @@ func AppendArg(dst []byte, arg any) ([]byte, error) {
 			return AppendBulk(dst, *arg), nil
 		}
 	case int:
-		return appendNumber(dst, int64(arg)), nil
+		return appendIntBulk(dst, int64(arg)), nil
 	case int64:
-		return appendNumber(dst, arg), nil
+		return appendIntBulk(dst, arg), nil
 	}
 	start := len(dst)
 	dst, err := AppendText(dst, arg)
@@ -96,34 +97,32 @@ func toBulk(dst []byte, start int) []byte {
 	return append(slices.Insert(dst, start, header...), "\r\n"...)
 }
 
-// appendNumber appends n to dst as a RESP bulk string.
-func appendNumber(dst []byte, n int64) []byte {
-	var digits [20]byte
-	return AppendBulk(dst, strconv.AppendInt(digits[:0], n, 10))
-}
-
 // AppendBulk appends text to dst as a RESP bulk string.
 func AppendBulk[T ~string | ~[]byte](dst []byte, text T) []byte {
-	if len(text) < len(shortHeaders) {
-		dst = appendShortHeader(dst, len(text))
-	} else {
-		dst = AppendBulkHeader(dst, len(text))
+	const most = 5 + 2 // a text under 100 bytes needs at most 5 bytes for the header ("$99\r\n") and 2 for the final CRLF
+	at, n := len(dst), len(text)
+	if n >= 100 || cap(dst)-at < n+most {
+		dst = AppendBulkHeader(dst, n)
+		dst = append(dst, text...)
+		return append(dst, "\r\n"...)
 	}
-	return append(append(dst, text...), "\r\n"...)
+	// Fast path for short texts, which are the most common. Arrays need one check of their bounds, instead of one for each byte.
+	header := (*[5]byte)(dst[at : at+5])
+	if length := byte(n); length < 10 {
+		*header, at = [5]byte{byte(Bulk), '0' + length, '\r', '\n'}, at+4
+	} else {
+		*header, at = [5]byte{byte(Bulk), '0' + length/10, '0' + length%10, '\r', '\n'}, at+5
+	}
+	dst = dst[:at+n+2]
+	*(*[2]byte)(dst[at+n:]) = [2]byte{'\r', '\n'}
+	copy(dst[at:at+n], text)
+	return dst
 }
 
-// shortHeaders has the headers of the most common bulk strings, so that one store writes them. The last byte of each is its length.
-var shortHeaders = func() (all [100]uint64) {
-	for n := range all {
-		var header [8]byte
-		header[7] = byte(len(AppendBulkHeader(header[:0], n)))
-		all[n] = binary.LittleEndian.Uint64(header[:])
-	}
-	return all
-}()
-
-func appendShortHeader(dst []byte, n int) []byte {
-	return binary.LittleEndian.AppendUint64(dst, shortHeaders[n])[:len(dst)+int(shortHeaders[n]>>56)]
+// appendIntBulk appends a number as a RESP bulk string.
+func appendIntBulk(dst []byte, n int64) []byte {
+	var digits [20]byte
+	return AppendBulk(dst, strconv.AppendInt(digits[:0], n, 10))
 }
 
 // AppendBulkHeader appends the header for a bulk string of n bytes to dst. The caller appends the text and "\r\n".
