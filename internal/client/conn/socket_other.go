@@ -17,3 +17,6 @@ func (*socket) write(*segment, bool) error { return errors.ErrUnsupported }
 // newPeeker returns nil, because this system cannot peek at a socket. So if the node closes an idle connection, only
 // readLoop notices it.
 func newPeeker(net.Conn) *peeker { return nil }
+
+// minZeroCopy is large, because the writer copies each value anyway.
+const minZeroCopy = 32 << 10

@@ -7,6 +7,9 @@ import "syscall"
 // The functions of this file make normal system calls. Builds with the race detector need them on Linux too. With raw
 // calls, the detector would miss the happens-before relation between sending bytes and receiving them.
 
+// minZeroCopy is large, because each value takes a system call of its own.
+const minZeroCopy = 32 << 10
+
 func readNow(fd uintptr, p []byte) (int, error) { return syscall.Read(int(fd), p) }
 
 func writeNow(fd uintptr, p []byte) (int, error) { return syscall.Write(int(fd), p) }
