@@ -82,7 +82,7 @@ func Measure(args []any) (size int, plain bool) {
 			size, plain = size+ofNumber, false
 		}
 	}
-	return size + min(size/100, 8*len(args)+8), plain // longer headers
+	return size + min(size>>6, 8*len(args)+8), plain // longer headers
 }
 
 // CheckArgs checks that all arguments can be encoded. Its error names the first bad argument.

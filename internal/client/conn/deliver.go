@@ -47,13 +47,13 @@ func (c *Conn) deliver(invalid error) error {
 
 // deliverRun gives each batch its replies of a run at once, unless something must look at each of them. c.mu must be locked.
 func (c *Conn) deliverRun(run *piece) (invalid error) {
+	c.noteSignOfLife() // a reply that nobody expects closes the connection
 	for ends, begin := run.ends, 0; len(ends) > 0 && invalid == nil && c.closeErr == nil; {
 		x, n := c.pending.front(), 1
 		if x != nil {
 			n = min(len(ends), x.count()-x.received)
 		}
 		if replies := run.bytes[begin:ends[n-1]]; x != nil && c.takesAtOnce(x, n, replies) {
-			c.noteSignOfLife()
 			c.notePiece(x, len(replies))
 			switch {
 			case x.abandoned:

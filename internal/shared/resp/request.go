@@ -2,6 +2,7 @@ package resp
 
 import (
 	"encoding"
+	"encoding/binary"
 	"net"
 	"slices"
 	"strconv"
@@ -17,8 +18,8 @@ func AppendRequest(dst []byte, args []any) ([]byte, error) {
 	start := len(dst)
 	dst = AppendArray(dst, len(args))
 	for _, arg := range args {
-		if text, ok := arg.(string); ok { // the usual argument saves a call
-			dst = AppendBulk(dst, text)
+		if text, ok := arg.(string); ok && isShort(len(text)) { // the usual argument saves a call
+			dst = append(append(appendShortHeader(dst, len(text)), text...), "\r\n"...)
 			continue
 		}
 		var err error
@@ -99,24 +100,29 @@ func toBulk(dst []byte, start int) []byte {
 
 // AppendBulk appends text to dst as a RESP bulk string.
 func AppendBulk[T ~string | ~[]byte](dst []byte, text T) []byte {
-	const most = 5 + 2 // a text under 100 bytes needs at most 5 bytes for the header ("$99\r\n") and 2 for the final CRLF
-	at, n := len(dst), len(text)
-	if n >= 100 || cap(dst)-at < n+most {
-		dst = AppendBulkHeader(dst, n)
-		dst = append(dst, text...)
-		return append(dst, "\r\n"...)
-	}
-	// Fast path for short texts, which are the most common. Arrays need one check of their bounds, instead of one for each byte.
-	header := (*[5]byte)(dst[at : at+5])
-	if length := byte(n); length < 10 {
-		*header, at = [5]byte{byte(Bulk), '0' + length, '\r', '\n'}, at+4
+	if isShort(len(text)) {
+		dst = appendShortHeader(dst, len(text))
 	} else {
-		*header, at = [5]byte{byte(Bulk), '0' + length/10, '0' + length%10, '\r', '\n'}, at+5
+		dst = AppendBulkHeader(dst, len(text))
 	}
-	dst = dst[:at+n+2]
-	*(*[2]byte)(dst[at+n:]) = [2]byte{'\r', '\n'}
-	copy(dst[at:at+n], text)
-	return dst
+	return append(append(dst, text...), "\r\n"...)
+}
+
+// shortHeaders has the headers of the most common bulk strings, so that one store writes them. The last byte of each is its length.
+var shortHeaders = func() (all [100]uint64) {
+	for n := range all {
+		var header [8]byte
+		header[7] = byte(len(AppendBulkHeader(header[:0], n)))
+		all[n] = binary.LittleEndian.Uint64(header[:])
+	}
+	return all
+}()
+
+// isShort reports whether appendShortHeader suits a string of n bytes. The string must cover the rest of the eight bytes of that store.
+func isShort(n int) bool { return 2 <= n && n < len(shortHeaders) }
+
+func appendShortHeader(dst []byte, n int) []byte {
+	return binary.LittleEndian.AppendUint64(dst, shortHeaders[n])[:len(dst)+int(shortHeaders[n]>>56)]
 }
 
 // appendIntBulk appends a number as a RESP bulk string.
