@@ -12,7 +12,7 @@ import (
 // blocksThatRun has a word of each block that handles a failure, by page. People copy these blocks, so a test runs a copy of
 // each under that failure.
 var blocksThatRun = map[string][]string{
-	"README.md":                              {"OutcomeOf"},
+	"README.md":                              {"case slotmesh.NotExecuted"},
 	"docs/guide/batches.md":                  {"client.MGet(", ".Retry(", "MSetAs", "batch.MGetAs", "users.At(", "HMGetAs", "batch.Transactions(", "Promote", "ResetReply"},
 	"docs/guide/failures-and-deadlines.md":   {"250*time.Millisecond", "SafeToRetry", "creditOnce", "WithMaxWait"},
 	"docs/guide/getting-started.md":          {"func shutDown"},
