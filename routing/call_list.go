@@ -2,7 +2,6 @@ package routing
 
 import (
 	"context"
-	"math"
 	"slices"
 
 	"github.com/redis/go-redis/v9"
@@ -10,16 +9,6 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 )
-
-// entry describes q to package batch.
-func (q *request) entry() dispatch.Entry {
-	e := dispatch.Entry{Slot: int16(q.Slot), Flags: q.Flags, Size: q.bytes}
-	if q.zeroCopy {
-		size, _ := command.Measure(q.sentCmd().Args())
-		e.Size = int32(min(size, math.MaxInt32))
-	}
-	return e
-}
 
 // A commandList is the dispatch.List of batch.Do. Each of its rounds runs as a round of a pipeline does.
 type commandList struct {
@@ -41,7 +30,7 @@ func (l *commandList) Set(ctx context.Context, i int, cmds []redis.Cmder) (dispa
 		return dispatch.Entry{}, err
 	}
 	l.copies = l.copies || hasWriter(cmds[0])
-	return q.entry(), nil
+	return dispatch.Entry{Slot: int16(q.Slot), Flags: q.Flags, Size: command.Size(q.sentCmd())}, nil
 }
 
 func (l *commandList) Send(ctx context.Context, selected dispatch.Selection) []error {
@@ -94,7 +83,7 @@ func (l *transactionList) Set(ctx context.Context, i int, cmds []redis.Cmder) (d
 	op := &l.ops[i]
 	op.Tx = command.MarshalAll(cmds)
 	err := l.router.fillTransaction(ctx, op, l.keys[:0], false, nil)
-	return op.entry(), err
+	return dispatch.Entry{Slot: int16(op.Slot), Flags: op.Flags, Size: command.Size(op.sentTx()...)}, err
 }
 
 func (l *transactionList) Send(ctx context.Context, selected dispatch.Selection) []error {

@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"encoding"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -175,4 +176,27 @@ func (b *block) release() {
 	clear(b.args)
 	*b = block{cmds: b.cmds[:0], args: b.args[:0], bytes: b.bytes[:0]}
 	idleBlocks.Put(b)
+}
+
+// Size returns about how many bytes the arguments of cmds have, at most math.MaxInt32. The commands must be marshaled.
+func Size(cmds ...redis.Cmder) int32 {
+	const ofNumber = 8
+	size := 0
+	for _, cmd := range cmds {
+		for _, arg := range cmd.Args() {
+			if text, ok := arg.(string); ok { // cheaper than the switch
+				size += len(text)
+				continue
+			}
+			switch arg := arg.(type) {
+			case []byte:
+				size += len(arg)
+			case *string:
+				size += len(Text(arg))
+			default:
+				size += ofNumber
+			}
+		}
+	}
+	return int32(min(size, math.MaxInt32))
 }

@@ -21,7 +21,7 @@ type List interface {
 type Entry struct {
 	Slot  int16 // of all keys, or command.AnySlot
 	Flags Flags
-	Size  int32 // see command.Measure
+	Size  int32 // see command.Size
 }
 
 // A Selection names some entries of a List, in the order in which they are sent.
