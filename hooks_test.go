@@ -20,6 +20,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -285,6 +286,7 @@ func runBesideAnotherTenant(t *testing.T, program hookedProgram, names []string,
 
 // The judge is the same program without a hook, whose keys already have the prefix.
 func TestHookThatAddsAPrefixChangesOnlyTheKeys(t *testing.T) {
+	integration.Require(t) // slow
 	hooks := map[string]func(key any) any{
 		"skips other types": func(key any) any {
 			if text, ok := key.(string); ok {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package floor
 
 import (
@@ -39,7 +41,6 @@ func TestOldClientIsAsGoodAsANewOne(t *testing.T) {
 
 // Such calls always wait in the client, as in an overload.
 func TestCallsThatCannotSucceedDoNotHideALongerRoundTrip(t *testing.T) {
-	integration.Require(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	measure(t, cell{
 		call: get, event: longerTrip, callers: ownPace, deployment: plain, classes: []time.Duration{100 * ms, 5 * time.Second},
@@ -48,7 +49,7 @@ func TestCallsThatCannotSucceedDoNotHideALongerRoundTrip(t *testing.T) {
 	}, ours)
 }
 
-// cellsForAge has each event at least once. The tier of CI adds each call at a longer round trip, and the soak all other cells.
+// cellsForAge has each event at least once. Without the race detector, it adds each call at a longer round trip. The soak has all cells.
 func cellsForAge(seed uint64) []cell {
 	slow := cell{
 		title: "eight-slow-minutes", call: get, event: slowMinutes, callers: ownPace, deployment: cluster, classes: []time.Duration{0},
@@ -56,7 +57,7 @@ func cellsForAge(seed uint64) []cell {
 	}
 	seen := make(map[event]bool)
 	return slices.DeleteFunc(slices.Concat(drawCells(seed), fixedCells(seed), []cell{slow}), func(c cell) bool {
-		wanted := !seen[c.event] || integration.Enabled() && c.event == longerTrip || integration.Soak()
+		wanted := !seen[c.event] || !integration.Race() && c.event == longerTrip || integration.Soak()
 		seen[c.event] = true
 		return !wanted || c.oneServer
 	})

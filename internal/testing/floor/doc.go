@@ -8,7 +8,7 @@
 //	go test -tags integration ./internal/testing/floor -v              all cells, with a line of figures for each
 //	go test -tags integration ./internal/testing/floor -run Floor/GET  the cells whose name contains GET
 //
-// Without the tag, only a few cells run. SLOTMESH_SEED draws other cells, rates, delays and deadlines.
+// With the race detector, only a few cells run. SLOTMESH_SEED draws other cells, rates, delays and deadlines.
 //
 // The rules are in rules_test.go, and the cells that may break them in known_losses_test.go.
 package floor

@@ -1,3 +1,5 @@
+//go:build integration
+
 package floor
 
 import (
@@ -32,7 +34,6 @@ func TestFloor(t *testing.T) {
 
 // CI runs every third cell, and the soak all.
 func TestFloorWithoutSharing(t *testing.T) {
-	integration.Require(t) // slow
 	logging.Disable()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for i, c := range drawCells(testseed.First(t)) {
@@ -45,7 +46,7 @@ func TestFloorWithoutSharing(t *testing.T) {
 
 func selectCells(seed uint64) (cells []cell) {
 	drawn, fixed := drawCells(seed), fixedCells(seed)
-	if integration.Enabled() {
+	if !integration.Race() {
 		return append(drawn, fixed...)
 	}
 	for i := 0; i < len(drawn); i += len(drawnEvents) + 1 { // takes each call with another event

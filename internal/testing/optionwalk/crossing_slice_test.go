@@ -1,3 +1,5 @@
+//go:build integration
+
 package optionwalk
 
 import (
@@ -9,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
@@ -24,8 +25,6 @@ func isInSlice(c cell) bool {
 	case pauses && c.deployment == sentinel: // an embedded Sentinel drops a paused server at once
 		return false
 	case pauses && c.option == withShortReadTimeout:
-		return false
-	case !integration.Enabled() && (c.deployment != cluster || c.pace != busy || c.option.readFrom() == slotmesh.ReadMaster):
 		return false
 	case c.call.slowness == silenced:
 		return c.event == noEvent

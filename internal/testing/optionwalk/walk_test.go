@@ -1,3 +1,5 @@
+//go:build integration
+
 package optionwalk
 
 import (
@@ -30,9 +32,13 @@ func newRandom(t *testing.T) *rand.Rand {
 	return rand.New(rand.NewPCG(testseed.First(t), 0))
 }
 
-// A run for each value takes too long for the quick tests. TestEachValueAlone shows which value of a group is at fault.
+// TestEachValueAlone shows which value of a group is at fault.
 func TestEachValueInAGroup(t *testing.T) {
-	for _, group := range integration.Size(groupsWithEachValue, groupsForEachType)(newRandom(t)) {
+	groups := groupsWithEachValue(newRandom(t))
+	if !integration.Race() {
+		groups = append(groups, groupsForEachType(newRandom(t))...)
+	}
+	for _, group := range groups {
 		walk(t, group)
 	}
 }
@@ -57,7 +63,6 @@ func groupsForEachType(random *rand.Rand) (groups []setup) {
 }
 
 func TestEachValueAlone(t *testing.T) {
-	integration.Require(t)
 	random, all := newRandom(t), allSettings()
 	for i := 0; i < len(all); i += integration.Size(20, 1) {
 		setups := setupsOf(random, constructors, all[i])
@@ -71,7 +76,6 @@ func TestEachValueAlone(t *testing.T) {
 }
 
 func TestPairsOfValues(t *testing.T) {
-	integration.Require(t)
 	n := integration.Size(10, 60)
 	if integration.Soak() {
 		n *= 15

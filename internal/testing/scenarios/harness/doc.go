@@ -1,5 +1,8 @@
+//go:build integration
+
 // Package harness runs the scenario tests. It provides a cluster, a client, and a recorder for the client's events.
-// Tests can inject faults into the network between the client and the nodes.
+// Tests can inject faults into the network between the client and the nodes. This package and each file of a
+// scenario have the build constraint "integration".
 //
 //	func TestMovedIsFollowed(t *testing.T) {
 //		harness.Run(t, func(c *harness.Cluster) {
@@ -15,7 +18,7 @@
 //
 //   - "embedded" uses package clustertest and the virtual time of testing/synctest. Here a test can sleep for an
 //     hour, or require that a call takes no time at all.
-//   - "real" uses redis-server processes. It is skipped without the build tag "integration".
+//   - "real" uses redis-server processes.
 //
 // Real clusters are slow to start, so the tests of a package share them. For this, the package needs:
 //

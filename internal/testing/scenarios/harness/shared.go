@@ -1,3 +1,5 @@
+//go:build integration
+
 package harness
 
 import (
@@ -12,7 +14,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
@@ -63,7 +64,7 @@ func (cfg Config) startReal() *sharedCluster {
 	key := fmt.Sprintf("%+v", real)
 	shared.Lock()
 	defer shared.Unlock()
-	if !integration.Enabled() || !shared.open {
+	if !shared.open {
 		return nil
 	}
 	s := shared.clusters[key]

@@ -1,3 +1,5 @@
+//go:build integration
+
 package sharding_test
 
 import (

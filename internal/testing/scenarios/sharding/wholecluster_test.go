@@ -1,3 +1,5 @@
+//go:build integration
+
 // Commands without keys apply to the whole cluster, not only to the node that receives them.
 
 package sharding_test

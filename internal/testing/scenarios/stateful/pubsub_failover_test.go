@@ -1,3 +1,5 @@
+//go:build integration
+
 package stateful_test
 
 import (
@@ -13,7 +15,6 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/hashtag"
-	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -106,14 +107,8 @@ func requirePrompt(c *harness.Cluster, in *inbox, addr, command, channel string)
 	require.Equal(c.T, 1, in.count(payload), "the message to %s", channel)
 }
 
-// channelCounts returns the numbers of channels to test with. The large one takes seconds, so it needs the build tag
-// "integration".
-func channelCounts() []int {
-	if !integration.Enabled() {
-		return []int{1}
-	}
-	return []int{1, 20_000}
-}
+// channelCounts are the numbers of channels to test with.
+var channelCounts = []int{1, 20_000}
 
 func TestHeavy_ShardChannelsFollowAFailover(t *testing.T) {
 	eachReader(t, shardChannelsFollowAFailover)
@@ -133,7 +128,7 @@ func shardChannelsFollowAFailover(t *testing.T, r reader) {
 		}, 0},
 	}
 	for name, change := range changes {
-		for _, n := range channelCounts() {
+		for _, n := range channelCounts {
 			t.Run(fmt.Sprint(name, "/", n), func(t *testing.T) {
 				electing.Embedded(t, func(c *harness.Cluster) {
 					ctx, old, other := c.Context(), c.Masters()[0], c.Masters()[1]
@@ -174,7 +169,7 @@ func TestHeavy_ClassicChannelsDoNotWaitForAFailover(t *testing.T) {
 
 func classicChannelsDoNotWaitForAFailover(t *testing.T, r reader) {
 	for _, outage := range harness.Outages[:2] {
-		for _, n := range channelCounts() {
+		for _, n := range channelCounts {
 			t.Run(fmt.Sprint(outage.Name, "/", n), func(t *testing.T) {
 				electing.Embedded(t, func(c *harness.Cluster) {
 					channels := channelsAt(c, c.Masters()[0], n)
