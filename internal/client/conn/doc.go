@@ -11,6 +11,8 @@
 //
 // A caller that is alone reads in place of readLoop, with the same code: see read_alone.go.
 //
+// What holds for a whole write is checked once, by its first batch: see nextWrite. Plain replies are delivered in runs: see piece.
+//
 // Each caller decodes its own replies. So if a caller gives up, the other callers still get theirs.
 //
 // If a server sends a reply too many or too few, the connection closes: see desync.go.

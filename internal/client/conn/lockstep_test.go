@@ -102,3 +102,20 @@ func TestMarkerDoesNotWaitForALostReply(t *testing.T) {
 		require.Greater(t, c.written, int64(MaxRecord))
 	})
 }
+
+func TestRecordsAreNotGathered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, p := connect(t, Options{})
+		holdWriter(c)
+		for range 2 {
+			x := batch(strings.Repeat("v", MaxRecord-60))
+			x.Flags = Lockstep
+			submitAndWait(t, c, x)
+		}
+		c.wakeWriter <- struct{}{}
+		p.ReadRequest()
+		require.False(t, hasWritten(c))
+		p.Reply("+OK\r\n")
+		require.True(t, hasWritten(c))
+	})
+}

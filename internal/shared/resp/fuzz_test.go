@@ -36,6 +36,11 @@ func FuzzScanner(f *testing.F) {
 			require.Equal(t, wantErr == errBad, got.err != nil, "%v", got.err)
 			require.Equal(t, wantErr == errShort, got.missing > 0)
 		}
+		begin := 0
+		for i, end := range new(resp.Scanner).ScanRun(stream, make([]int, 0, 8), len(stream)) {
+			require.EqualValues(t, want.replies[i], stream[begin:end])
+			begin = end
+		}
 	})
 }
 
