@@ -23,7 +23,7 @@ func usualCommands(key string) []redis.Cmder {
 		get(key), set(key, "v"), incr(key), newCmd("set", key, "v", "get"), newCmd("hgetall", key), newCmd("lrange", key, 0, -1),
 		newCmd("lpop", key), newCmd("pfcount", key), newCmd("sinter", key), newCmd("mget", key, key), newCmd("json.get", key),
 		newCmd("evalsha", "abc", 1, key), newCmd("eval_ro", "return 1", 1, key), newCmd("eval", "return redis.call('lpop', KEYS[1])", 1, key),
-		redis.NewIntCmd(ctx, "fcall", "f", 1, key), redis.NewIntCmd(ctx, "expire", key, time.Second), redis.NewRawCmd(ctx, "get", key),
+		redis.NewIntCmd(ctx, "evalsha", "def", 1, key), redis.NewIntCmd(ctx, "expire", key, time.Second), redis.NewRawCmd(ctx, "get", key),
 	}
 }
 

@@ -4,7 +4,8 @@ package cache
 // can decode the reply.
 //
 // It takes several times the memory of the reply, so it only borrows room that no entry needs. It counts towards the memory limit,
-// but it never keeps a reply out of the cache, and never causes an eviction.
+// but it never keeps a reply out of the cache, and never causes an eviction. Without that limit it gets no room, because
+// the user has then sized the cache by its entries.
 type decoded struct {
 	value any
 	size  int64
@@ -21,7 +22,7 @@ func (v *View) Decoded() any {
 // HasRoomFor reports whether KeepDecoded is likely to store a value of that many bytes. It takes no lock.
 func (v *View) HasRoomFor(size int64) bool {
 	// The gap between "nearly used" and the limit keeps a full cache from storing and dropping the same values over and over.
-	return v.peeked.decoded.Load() == nil && !v.store.bytes.isNearlyUsed(size)
+	return v.store.opts.MaxBytes >= 0 && v.peeked.decoded.Load() == nil && !v.store.bytes.isNearlyUsed(size)
 }
 
 // KeepDecoded stores the decoded reply of a hit if there is room, and if the entry has none yet. The value takes at most `size`

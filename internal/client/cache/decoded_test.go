@@ -54,3 +54,13 @@ func TestRemovedEntryKeepsNoDecodedReply(t *testing.T) {
 func TestEntryWithAShortIDStaysInItsSizeClass(t *testing.T) {
 	require.LessOrEqual(t, unsafe.Sizeof(entry{})+shortID, uintptr(144))
 }
+
+func TestCacheWithoutAByteLimitKeepsNoDecodedReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(Options{MaxBytes: -1, MaxEntries: 10}, nil)
+		l := s.NewLink("", false)
+		require.Nil(t, read(l, "key", ""))
+		require.NotNil(t, read(l, "key", ""))
+		require.Zero(t, s.decodedBytes.Load())
+	})
+}

@@ -119,3 +119,18 @@ func TestRecordsAreNotGathered(t *testing.T) {
 		require.True(t, hasWritten(c))
 	})
 }
+
+func TestZeroCopyValueSharesItsRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, p := connect(t, Options{})
+		require.True(t, c.OpenRecord(time.Now(), nil))
+		first, second := zeroCopyBatch([]byte("first")), reserve(t, c, "second")
+		first.Flags = Lockstep | Reserved
+		require.True(t, c.Reserve(first.Size()))
+		submitAndWait(t, c, first)
+		submitAndWait(t, c, second)
+		require.Equal(t, "first", p.ReadRequest()[1])
+		require.True(t, hasWritten(c))
+		require.Equal(t, "second", p.ReadRequest()[1])
+	})
+}
