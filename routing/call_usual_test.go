@@ -48,6 +48,7 @@ func processAsAnyCall(ctx context.Context, r *Router, cmd redis.Cmder) error {
 func TestUsualCallTellsItsConnectionWhatAnExchangeWould(t *testing.T) {
 	cluster := newCluster(t, 1)
 	actAsRedis8(cluster.nodes[0])
+	cluster.nodes[0].replyAlways(":1\r\n") // fits each type of command
 	r, ctx := cluster.router(t), t.Context()
 	for _, cmd := range usualCommands(cluster.key(0)) {
 		_ = r.Process(ctx, cmd) // opens the connection
