@@ -27,7 +27,8 @@ import (
 // cannot be encoded fails only its key, as NotExecuted.
 //
 // A hash that needs more than HSET is written by a script, so the ACL user needs +evalsha +eval +hset +hdel +hlen
-// +pexpire. If one that the hash needs is refused, nothing of it is written.
+// +pexpire. If one that the hash needs is refused, nothing of it is written. On Redis 6.2, the script tests
+// these permissions with invalid commands, which count in INFO errorstats.
 func HSetAs[V any](ctx context.Context, x Executor, items []Item[V], opts ...Option) (*Results, error) {
 	keys := make([]string, len(items))
 	r := resultsOf("hset", keys)

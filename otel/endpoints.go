@@ -26,7 +26,7 @@ type answerer struct {
 
 type answererKey struct{}
 
-// noteAnswer is the function for OnAnswer of package routing.
+// noteAnswer is the function that the router calls with the address of the node that has run a call.
 func noteAnswer(ctx context.Context, addr string) {
 	a, ok := ctx.Value(answererKey{}).(*answerer)
 	if !ok {
