@@ -90,6 +90,16 @@ func TestSimpleCommandResolvesAsAnyOther(t *testing.T) {
 	}
 }
 
+func TestFirstExchangesOfConcurrentCallsAreSampled(t *testing.T) {
+	r, sampled := newCluster(t, 1).router(t), 0
+	for range 64 {
+		if r.count(r.calls.get().counters, nil, 1) {
+			sampled++
+		}
+	}
+	require.Positive(t, sampled)
+}
+
 func TestUsualCallEndsAsAnyOtherWhateverHappens(t *testing.T) {
 	events := map[string]func(c *scriptedCluster) string{
 		"nothing":     func(*scriptedCluster) string { return defaultReply },

@@ -21,8 +21,13 @@ type CounterSet struct {
 	Commands  atomic.Int64
 	Hits      atomic.Int64 // hits of the client-side cache
 	Misses    atomic.Int64
-	_         [16]byte // padding, so that each CounterSet has its own cache line
+	offset    int64   // see CountExchange
+	_         [8]byte // padding, so that each CounterSet has its own cache line
 }
+
+// CountExchange counts an exchange, and returns a number by which to sample it. The sets begin at different numbers, or none
+// would have a sample among its first exchanges.
+func (c *CounterSet) CountExchange() int64 { return c.Exchanges.Add(1) + c.offset }
 
 // Current returns the counters of the current CPU. The caller must use them immediately, because the goroutine may
 // move to another CPU.

@@ -32,6 +32,9 @@ type Lifetime struct {
 
 // New returns a Lifetime that counts its calls in the given counters.
 func New(calls *Counters) *Lifetime {
+	for i := range calls.all {
+		calls.all[i].offset = int64(i)
+	}
 	l := &Lifetime{calls: calls, drained: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
