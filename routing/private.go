@@ -16,6 +16,9 @@ type internals struct{}
 
 type door = private.Door[internals]
 
+// Only other packages use the door, which the linter cannot see.
+func _(r *Router) internals { return private.Of(r.door) }
+
 // Assemble builds the Router of a slotmesh.Client, which connects at its first command.
 func (internals) Assemble(cfg *config.Config, pools deployment.Pools, opts Options) *Router {
 	return assemble(cfg, pools, opts)

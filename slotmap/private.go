@@ -11,6 +11,9 @@ type internals struct{}
 
 type door = private.Door[internals]
 
+// Only other packages use the door, which the linter cannot see.
+func _(m *Map, c *Cache) (_, _ internals) { return private.Of(m.door), private.Of(c.door) }
+
 // MovedAll is [Cache.Moved] for several replies, and returns the number of changed slots. Each subscriber gets one call
 // for all changes. If several replies name the same slot, only the first is used.
 func (internals) MovedAll(c *Cache, replies []moved, from *Map) int { return c.movedAll(replies, from) }
