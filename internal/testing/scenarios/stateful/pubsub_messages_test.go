@@ -242,7 +242,11 @@ func TestBurstCostsALoopOfAnotherChannelNoMessage(t *testing.T) {
 		c.MustDo(home, "publish", feed, strings.Repeat("x", 64<<10))
 		c.MustDo(home, "publish", orders, "order")
 		require.Equal(t, "order", quiet.message().Payload)
-		_, err := busy.failure()
+		m, err, _ := busy.next()
+		if err == nil { // the embedded server has written the message before it has closed the connection
+			require.Equal(t, 64<<10, strings.Count(m.Payload, "x"))
+			_, err = busy.failure()
+		}
 		require.ErrorIs(t, err, slotmesh.ErrMessagesLost)
 	})
 }
