@@ -90,9 +90,6 @@ func Measure(args []any) (size int, plain bool) {
 // Call it before the command is batched with others. In a batch, one bad argument would make the other commands fail
 // too.
 func CheckArgs(args []any) error {
-	if _, plain := Measure(args); plain {
-		return nil
-	}
 	for i, arg := range args {
 		if _, plain := Measure(args[i : i+1]); plain {
 			continue
