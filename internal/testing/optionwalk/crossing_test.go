@@ -82,16 +82,24 @@ func (x *crossing) stageAll(cells []cell, withControl bool) {
 	if withControl {
 		workersOfCell = 2
 	}
-	capacity := semaphore.NewWeighted(int64(weightOfCore * min(runtime.NumCPU(), 2))) // more would need too many open files
+	total := int64(weightOfCore * min(runtime.NumCPU(), 2)) // more would need too many open files
+	capacity := semaphore.NewWeighted(total)
 	var running sync.WaitGroup
 	defer running.Wait()
-	for _, group := range bySite(cells, maxCellsOfSite/workersOfCell) {
+	groups := bySite(cells, maxCellsOfSite/workersOfCell)
+	for i, group := range groups {
 		weight := int64(weightOfServers + workersOfCell*len(group))
-		if group[0].call.slowness == spins {
+		switch {
+		case group[0].call.slowness == spins:
 			weight *= 4
+		case group[0].event.movesSlot: // a move takes many steps, and on a busy machine each waits for its turn among all workers
+			weight = min(2*weight, total)
 		}
 		if err := capacity.Acquire(x.t.Context(), weight); err != nil {
 			x.t.Fatal(err)
+		}
+		if i%50 == 49 {
+			x.t.Logf("group %d of %d begins: %s", i+1, len(groups), group[0].siteKey())
 		}
 		running.Go(func() {
 			defer capacity.Release(weight)
