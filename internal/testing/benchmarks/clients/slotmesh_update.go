@@ -1,5 +1,3 @@
-//go:build !othercommit
-
 package clients
 
 import (
@@ -11,7 +9,6 @@ import (
 
 var _ Updater = slotmeshClient{}
 
-// UpdateWithoutWatch is left out for other commits, which may have no slotmesh.Update. They use Watch.
 func (s slotmeshClient) UpdateWithoutWatch(ctx context.Context, key string, change func(string) string) error {
 	_, err := slotmesh.Update(ctx, s.client, batch.StringCodec{}, key, 0, func(old string, found bool) (string, error) {
 		if !found {

@@ -16,14 +16,17 @@ type cell struct {
 	delayed bool
 	input   input
 	outcome
+	besideDefaults outcome // of a second race, for -summary
 }
 
 // A contest is a cell while it runs. It has all that a job needs.
 type contest struct {
 	input   // that of the cell, with the defaults filled in
 	delayed bool
-	survey  *survey
-	site    *site
+	// besideDefaults leaves only the first peer in the race, which is go-redis, and gives it its default pool.
+	besideDefaults bool
+	survey         *survey
+	site           *site
 	// ctx is the context of all calls. It never ends, because some clients take a slower path for a context that can.
 	ctx context.Context
 	// interrupted ends with Ctrl-C.
@@ -54,11 +57,21 @@ func (c *cell) siteKind() siteKind {
 	return kind
 }
 
-// run runs the job, and stores the outcome.
+// run runs the job, and stores the outcomes.
 func (c *cell) run(ctx context.Context, s *survey, servers *site) {
+	c.outcome = c.hold(ctx, s, servers, false)
+	if s.summary && c.err == nil {
+		c.besideDefaults = c.hold(ctx, s, servers, true)
+		c.err = c.besideDefaults.err
+	}
+}
+
+// hold runs the job once, with new clients and data.
+func (c *cell) hold(ctx context.Context, s *survey, servers *site, besideDefaults bool) outcome {
 	running := &contest{
 		input:   input{callers: max(1, c.input.callers), count: max(1, c.input.count), bytes: cmp.Or(c.input.bytes, usualBytes)},
-		delayed: c.delayed, survey: s, site: servers, ctx: context.Background(), interrupted: ctx, before: func() {}, after: func(int) {},
+		delayed: c.delayed, besideDefaults: besideDefaults, survey: s, site: servers,
+		ctx: context.Background(), interrupted: ctx, before: func() {}, after: func(int) {},
 	}
 	err := catch(func() {
 		must(servers.prepare(ctx, c.siteKind()))
@@ -71,7 +84,7 @@ func (c *cell) run(ctx context.Context, s *survey, servers *site) {
 	if err != nil {
 		err = errors.Join(err, servers.close()) // the servers can be in any state
 	}
-	c.outcome = outcome{running.standings, err}
+	return outcome{running.standings, err}
 }
 
 // atEnd runs f when the cell has ended.

@@ -54,7 +54,11 @@ func (c *contest) goRedis(changes ...func(*redis.UniversalOptions)) redis.Univer
 	o := c.options()
 	o.PoolSize = min(max(c.callers, 10), maxPoolSize)
 	o.PipelinePoolSize = o.PoolSize
-	client := redis.NewUniversalClient(apply(o, changes))
+	apply(o, changes)
+	if c.besideDefaults {
+		o.PoolSize, o.PipelinePoolSize = 0, 0
+	}
+	client := redis.NewUniversalClient(o)
 	c.atEnd(func() { _ = client.Close() })
 	return client
 }

@@ -3,6 +3,7 @@
 // repository:
 //
 //	make bench                                                  all jobs, in about 10 minutes
+//	make bench ARGS=-summary                                    the table of docs/reference/performance.md
 //	make bench ARGS='-only ^batch.MGet/ -v'                     one job, with the figures of each client
 //	make bench ARGS='-only ^MGet/large/loopback -cpuprofile p'  a CPU profile, in internal/testing/benchmarks/p
 //	make bench ARGS='-seed 7'                                   other sizes
@@ -30,6 +31,9 @@
 //
 // The auto-pipeliner and the flush delay run only where there are concurrent calls to combine. slotmesh has its defaults.
 // The comment of a job says where it has other peers, or where a peer does less work.
+//
+// With -summary, each cell has a second race, against go-redis with its default pool and without its auto-pipeliner. That pool
+// has five connections to each node for each core.
 //
 // # Method
 //

@@ -55,6 +55,7 @@ type survey struct {
 	delay, jitter time.Duration
 	seed          uint64
 	verbose, list bool
+	summary       bool
 	profile       string
 	ops           string // the path of the program; empty until it is built
 	server        string // the name and version of the servers; empty until a cell has succeeded
@@ -67,6 +68,7 @@ func parseFlags(jobs []job, args []string, stderr io.Writer) (*survey, error) {
 	flags.SetOutput(stderr)
 	flags.TextVar(&only, "only", regexp.MustCompile(""), "run only the cells whose names match this `regexp`, such as ^batch.MGet/large/delayed")
 	flags.TextVar(&skip, "skip", regexp.MustCompile("^$"), "skip the cells whose names match this `regexp`")
+	flags.BoolVar(&s.summary, "summary", false, "run only the cells of the manual, and race each also against go-redis with its defaults")
 	flags.BoolVar(&s.list, "list", false, "print the names and inputs of the cells, and run nothing")
 	flags.BoolVar(&s.verbose, "v", false, "print the absolute figures of each client to standard error")
 	flags.IntVar(&s.rounds, "rounds", 6, "`number` of rounds; an interval needs 6")
@@ -80,7 +82,9 @@ func parseFlags(jobs []job, args []string, stderr io.Writer) (*survey, error) {
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}
-	s.rows = selectRows(jobs, s.seed, func(name string) bool { return only.MatchString(name) && !skip.MatchString(name) })
+	s.rows = selectRows(jobs, s.seed, func(name string) bool {
+		return only.MatchString(name) && !skip.MatchString(name) && (!s.summary || slices.Contains(summaryCells, name))
+	})
 	cells := s.cells()
 	switch {
 	case flags.NArg() > 0:
@@ -139,15 +143,22 @@ func (s *survey) run(ctx context.Context, stdout, stderr io.Writer) (err error) 
 		if servers.cluster != nil {
 			s.server = servers.cluster.Version().String()
 		}
-		fmt.Fprintf(stderr, "%d/%d %s: %s (%s)\n", i+1, len(cells), c.name, c.summary(), figures.Duration(time.Since(start)))
+		fmt.Fprintf(stderr, "%d/%d %s: %s (%s)\n", i+1, len(cells), c.name, c.line(), figures.Duration(time.Since(start)))
 		if c.err != nil {
 			failed++
 		} else if s.verbose {
 			c.printDetails(stderr)
+			if s.summary {
+				c.besideDefaults.printDetails(stderr)
+			}
 		}
 	}
 	fmt.Fprintf(stderr, "%s in all\n\n", figures.Duration(time.Since(begun)))
-	s.printTable(stdout)
+	if s.summary {
+		s.printSummary(stdout)
+	} else {
+		s.printTable(stdout)
+	}
 	if failed > 0 {
 		err = fmt.Errorf("%d of %d cells have failed, see above", failed, len(cells))
 	}

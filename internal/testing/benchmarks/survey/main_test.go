@@ -56,6 +56,28 @@ func TestEveryJobHasItsResultsChecked(t *testing.T) {
 	}
 }
 
+func TestSummaryRacesEachCellAgainstGoRedisAlone(t *testing.T) {
+	realcluster.Require(t)
+	var tiny []job
+	for _, j := range jobs {
+		j = shrunk(j)
+		j.large = j.small
+		tiny = append(tiny, j)
+	}
+	var stdout, stderr strings.Builder
+	s, err := parseFlags(tiny, append(oneShortRound, "-summary"), &stderr)
+	require.NoError(t, err)
+	require.NoError(t, s.run(t.Context(), &stdout, &stderr), &stderr)
+
+	require.Len(t, s.cells(), len(summaryCells), "each name must be that of a cell")
+	for _, c := range s.cells() {
+		require.Greater(t, len(c.standings), 2, c.name)
+		require.Len(t, c.besideDefaults.standings, 2, c.name)
+		require.Contains(t, []string{"go-redis", "go-redis/cache"}, c.besideDefaults.bestPeer().name, c.name)
+		require.Contains(t, stdout.String(), " | "+c.besideDefaults.markdown()+" | "+c.markdown()+" | "+c.bestPeer().name+" |\n")
+	}
+}
+
 func TestWrongResultFailsOnlyItsCell(t *testing.T) {
 	realcluster.Require(t)
 	broken := []job{

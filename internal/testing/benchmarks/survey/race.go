@@ -116,6 +116,9 @@ func tally(isRight bool) int {
 
 // raceCalls races callers that each make their next call as soon as they have a reply. The first call is ours.
 func (c *contest) raceCalls(calls ...call) {
+	if c.besideDefaults {
+		calls = calls[:2]
+	}
 	runtime.GC() // the garbage of the preparation is no client's
 	var entrants []entrant
 	for _, call := range calls {

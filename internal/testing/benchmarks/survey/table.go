@@ -79,8 +79,8 @@ func formatRatio(r figures.Ratio) string {
 	return text
 }
 
-// summary describes the outcome in one line.
-func (o outcome) summary() string {
+// line describes the outcome in one line.
+func (o outcome) line() string {
 	if o.err != nil {
 		return "FAILED: " + o.err.Error()
 	}
@@ -130,9 +130,13 @@ func (s *survey) printTable(w io.Writer) {
 		}
 		figures.PrintRow(w, columns)
 	}
-	fmt.Fprintf(w, "\nA cell has the throughput and then the CPU time, each divided by that of the fastest peer. A bold ratio differs from 1 by more than the noise.\n"+
+	s.printLegend(w, "the fastest peer")
+}
+
+func (s *survey) printLegend(w io.Writer, peer string) {
+	fmt.Fprintf(w, "\nA cell has the throughput and then the CPU time, each divided by that of %s. A bold ratio differs from 1 by more than the noise.\n"+
 		"† marks a cell with too few rounds to judge the noise. \"32 ×\" means 32 callers or subscribers. A delayed request is %s to %s late.\n",
-		figures.Duration(s.delay), figures.Duration(s.delay+s.jitter))
+		peer, figures.Duration(s.delay), figures.Duration(s.delay+s.jitter))
 	if s.server != "" {
 		fmt.Fprintf(w, "The servers are %s.\n", s.server)
 	}

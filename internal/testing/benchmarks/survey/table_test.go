@@ -64,7 +64,7 @@ func TestBothRatiosAreToTheFastestPeer(t *testing.T) {
 	o := outcome{standings: []standing{
 		standingOf("ours", 10, steady(400)...), standingOf("cheap", 1, steady(100)...), standingOf("fast", 40, steady(200)...),
 	}}
-	require.Equal(t, "throughput 2.00 (2.00–2.00), CPU time 0.25 (0.25–0.25), beside fast", o.summary())
+	require.Equal(t, "throughput 2.00 (2.00–2.00), CPU time 0.25 (0.25–0.25), beside fast", o.line())
 }
 
 func TestRaceRotatesAndDropsOnlyHopelessPeers(t *testing.T) {
