@@ -90,7 +90,7 @@ bench-compare: ## judge a change: services and microbenchmarks beside other comm
 	go run -C internal/testing/benchmarks . $(ARGS)
 
 .PHONY: sweep
-sweep: ## compare cross-slot MGET and MSET of three sizes with other clients and with raw sockets; SVG=docs/sweep.svg also draws them
+sweep: ## compare cross-slot MGET and MSET of three sizes with other clients and with raw sockets; SVG=sweep.svg also draws them
 	go run -C internal/testing/benchmarks . -sweep -only '^m[gs]et(10/64B|1000/64B|20/100KB)/' -slice 100ms $(if $(SVG),-svg '$(abspath $(SVG))') $(ARGS)
 
 .PHONY: reshard

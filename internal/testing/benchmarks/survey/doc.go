@@ -1,6 +1,6 @@
 // Survey times each feature of slotmesh and ops beside the fastest other way to do the same work. It starts real servers
-// on free ports, and prints one Markdown table, the worst row first. Progress goes to standard error. From the root of the
-// repository:
+// on free ports, and prints one Markdown table, the worst row first. README.md has that table. Progress goes to standard error.
+// From the root of the repository:
 //
 //	make bench                                                  all jobs, in about 10 minutes
 //	make bench ARGS=-summary                                    the table of docs/reference/performance.md
