@@ -5,6 +5,7 @@ package admin_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -46,6 +47,33 @@ func TestCacheThatEvictsAnywayNeedsNoOption(t *testing.T) {
 	b.Do(first, "CONFIG", "SET", "maxmemory", "8mb")
 	b.Apply(b.Admin.Restore(ctx, backup, admin.CopyOptions{}))
 	require.Greater(t, b.Info(first).Keys(), int64(300))
+}
+
+func TestCacheWithLastingKeysGivesSlotsAwayButIsNotOverfilled(t *testing.T) {
+	t.Parallel()
+	b := shape{Masters: 1, Spares: 1, Config: []string{"maxmemory 8mb", "maxmemory-policy volatile-random", smallBacklog}}.Real(t)
+	ctx, first, second := t.Context(), b.Masters[0], b.Spares[0]
+	check := b.Fill([]string{testbed.Key(0, 1000), testbed.Key(19, 1000)})
+	fillCache := func(slots, each int) {
+		pipe, value := b.Client().Pipeline(), noise(10_000)
+		for _, key := range testbed.KeysIn(slots, each) {
+			pipe.Set(ctx, key, value, time.Hour)
+		}
+		_, err := pipe.Exec(ctx)
+		require.NoError(t, err)
+	}
+	b.Apply(b.Admin.AddNode(ctx, second, ""))
+	fillCache(20, 60)
+	require.Greater(t, evicted(b), int64(200))
+
+	plan, err := b.Admin.Reshard(ctx, second, firstSlots(10), admin.MoveOptions{})
+	fillCache(20, 70) // the source goes on evicting
+	b.Apply(plan, err)
+	check()
+
+	fillCache(20, 120)
+	require.ErrorIs(t, b.Try(b.Admin.Reshard(ctx, first, firstSlots(10), admin.MoveOptions{})), admin.ErrNoMemory)
+	check()
 }
 
 func TestHeavy_CacheThatHasRoomOnlyThroughANewShardCanShrinkAgain(t *testing.T) {

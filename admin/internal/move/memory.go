@@ -16,21 +16,21 @@ import (
 
 // Evictions says which masters may evict keys during a move, and counts the evictions of the others.
 type Evictions struct {
-	allowed bool
-	caches  map[string]bool // the IDs of the nodes in shards that evict anyway
+	allowed  bool
+	evicting map[string]bool // the IDs of the nodes in shards that evict anyway
+	caches   map[string]bool // those of them that may evict any key
 
 	counted *survey.Cluster // has the counters from before the plan first read a key, or from the end of the last run
 }
 
 // NewEvictions judges the cluster before the move. Later, its masters may no longer look full.
 func NewEvictions(ctx context.Context, c *survey.Cluster, allowed bool) *Evictions {
-	e := &Evictions{allowed: allowed, caches: map[string]bool{}, counted: c}
+	e := &Evictions{allowed: allowed, evicting: map[string]bool{}, caches: map[string]bool{}, counted: c}
 	relief := c.Relief(ctx)
 	for _, master := range c.Masters() {
-		if c.EvictsAnyway(master, relief) {
-			for _, id := range c.ShardOf(master) {
-				e.caches[id] = true
-			}
+		evicting, cache := c.EvictsAnyway(master, relief), c.IsCache(master, relief)
+		for _, id := range c.ShardOf(master) {
+			e.evicting[id], e.caches[id] = evicting, cache
 		}
 	}
 	return e
@@ -39,12 +39,15 @@ func NewEvictions(ctx context.Context, c *survey.Cluster, allowed bool) *Evictio
 // Accepts reports whether the move may fill the master n until it evicts keys.
 func (e *Evictions) Accepts(n *survey.Node) bool { return e.allowed || e.caches[n.ID] }
 
+// expects reports whether n may evict keys for the commands of the move, and for its own clients.
+func (e *Evictions) expects(n *survey.Node) bool { return e.allowed || e.evicting[n.ID] }
+
 // check returns an error if one of the masters has evicted keys, although it did not do so before. Only the end of a
 // move checks that: to stop earlier would leave the source full.
 func (e *Evictions) check(c *survey.Cluster, involved func(*survey.Node) bool) (err error) {
 	for _, n := range c.Masters() {
 		before := e.counted.ByID[n.ID]
-		if !before.Up() || processOf(before) != processOf(n) || e.Accepts(n) || !involved(n) {
+		if !before.Up() || processOf(before) != processOf(n) || e.expects(n) || !involved(n) {
 			continue
 		}
 		if evicted := n.Info.Int("evicted_keys") - before.Info.Int("evicted_keys"); evicted > 0 {
@@ -60,7 +63,7 @@ func (e *Evictions) check(c *survey.Cluster, involved func(*survey.Node) bool) (
 func (p *pair) listing(wanted int64) int64 {
 	// A name is in memory several times, up to openSlots slots are listed together, and a preview runs beside a MIGRATE.
 	const bytesPerKey = 4 << 10
-	if p.Evictions.Accepts(p.from) || !p.from.Info.CanEvict() {
+	if p.Evictions.expects(p.from) || !p.from.Info.CanEvict() {
 		return wanted
 	}
 	return min(wanted, max(minBatch, (p.from.Info.Headroom()-survey.SessionBytes)/bytesPerKey))
@@ -71,7 +74,7 @@ func (p *pair) listing(wanted int64) int64 {
 func (e *Evictions) CheckSource(ctx context.Context, n *survey.Node) error {
 	// Measured on Redis 8.8: the first call of a command allocates a histogram of its latencies, and a move adds two connections.
 	const histogramBytes, connectionBytes = 25_000, 20_000
-	if e.Accepts(n) || !n.Info.CanEvict() || n.Info.Headroom() >= survey.SessionBytes {
+	if e.expects(n) || !n.Info.CanEvict() || n.Info.Headroom() >= survey.SessionBytes {
 		return nil
 	}
 	now, err := n.WithCounters(ctx)

@@ -73,15 +73,6 @@ func (i Info) bytesPerKey() int64 {
 	return (i.Int("used_memory") - i.Int("used_memory_startup")) / max(1, i.Keys())
 }
 
-// Evicts reports whether the node is a cache that evicts keys in its ordinary work. The counters cover its whole life, so it must
-// still be full: one incident in its past does not make it a cache. Nor is it one if its policy protects some of its keys.
-func (i Info) Evicts() bool { return i.evictsWith(0) }
-
-// evictsWith is like Evicts for the node with `more` bytes of keys.
-func (i Info) evictsWith(more int64) bool {
-	return i.HasEvicted() && i.FreeMemory() <= more && i.mayEvictAll()
-}
-
 func (i Info) mayEvictAll() bool {
 	hasDurableKeys := func(db int) bool {
 		counts := i.Parts(fmt.Sprint("db", db))
@@ -92,21 +83,31 @@ func (i Info) mayEvictAll() bool {
 }
 
 // EvictsAnyway reports whether evictions are part of the ordinary work of the master n. `relief` is the result of Relief, or 0.
+// The counters cover the whole life of a node, so it must still be full: one incident in its past does not count.
 //
 // A master that was just added, promoted or restarted has evicted nothing yet. But the hash spreads the same kinds of
-// keys over all shards, so such a master counts as a cache if at least half of the shards evict, or would without the relief.
+// keys over all shards, so such a master counts if at least half of the shards evict, or would without the relief.
 func (c *Cluster) EvictsAnyway(n *Node, relief int64) bool {
-	if !n.Info.mayEvictAll() || n.Info.Int("maxmemory") == 0 {
+	return c.evictsUnder(Info.HasEvictionPolicy, n, relief)
+}
+
+// IsCache is like EvictsAnyway, but the policy must also protect no key. Otherwise more keys can make n refuse writes.
+func (c *Cluster) IsCache(n *Node, relief int64) bool {
+	return c.evictsUnder(Info.mayEvictAll, n, relief)
+}
+
+func (c *Cluster) evictsUnder(policy func(Info) bool, n *Node, relief int64) bool {
+	if !policy(n.Info) || n.Info.Int("maxmemory") == 0 {
 		return false
 	}
-	evicts := func(n *Node) bool { return n.Info.evictsWith(relief) }
+	evicts := func(n *Node) bool { return n.Info.HasEvicted() && n.Info.FreeMemory() <= relief && policy(n.Info) }
 	masters, evicting := c.Serving(), 0
 	for _, master := range masters {
 		if evicts(master) || slices.ContainsFunc(c.Replicas(master), evicts) { // a replica may be the former master
 			evicting++
 		}
 	}
-	return n.Info.Evicts() || (evicting > 0 && 2*evicting >= len(masters))
+	return (n.Info.HasEvicted() && n.Info.FreeMemory() == 0) || (evicting > 0 && 2*evicting >= len(masters))
 }
 
 // Relief estimates how many bytes each of the older masters has given to the masters that were added while the cluster was full.
