@@ -259,6 +259,16 @@ func TestRestoreOfSlotsTellsARestartWithFilesFromOneWithout(t *testing.T) {
 			b.Fill(keys[:100])
 			b.Apply(b.Admin.RestoreWith(ctx, backup, opts))
 			b.RequireKeys(keys)
+
+			require.NoError(t, b.RestartEmpty(master))
+			awaitService(b)
+			var pairs []any
+			for i := range 100 {
+				pairs = append(pairs, testbed.Key(0, 100+i), "new")
+			}
+			require.NoError(t, b.Client().MSet(ctx, pairs...).Err())
+			b.Apply(b.Admin.RestoreWith(ctx, backup, opts))
+			b.RequireKeys(keys)
 		})
 	}
 }
@@ -273,7 +283,7 @@ func TestRestoreOfSlotsRefusesThoseOfAShardThatHasAdoptedTheLostOnes(t *testing.
 		b.Apply(b.Admin.Fix(ctx, admin.FixOptions{GiveUp: firstSlots(5461)}))
 
 		err := b.Try(b.Admin.RestoreWith(ctx, backup, admin.RestoreOptions{Slots: firstSlots(5600)}))
-		require.ErrorContains(b, err, "(5461-5599) have kept their data")
+		require.ErrorContains(b, err, "(5461-5599) seem to have lost no data")
 		b.Apply(b.Admin.RestoreWith(ctx, backup, admin.RestoreOptions{Slots: firstSlots(5461)}))
 		b.RequireKeys(lost)
 	})
