@@ -64,6 +64,10 @@ func publishAt(c *harness.Cluster, addr string) send {
 	}
 }
 
+// ownChannel returns a classic channel that no other test uses, because the cluster bus can still have their messages.
+// Its slot is at the last master.
+func ownChannel(c *harness.Cluster) string { return harness.KeyOn(2, c.T.Name()) }
+
 func TestKilledConnectionsComeBack(t *testing.T) {
 	eachReader(t, killedConnectionsComeBack)
 }
@@ -72,12 +76,13 @@ func killedConnectionsComeBack(t *testing.T, r reader) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx, cancel := context.WithCancel(c.Context())
 		defer cancel()
+		classic := ownChannel(c)
 		shard := []string{harness.KeyOn(0, "a"), harness.KeyOn(0, "b{x}"), harness.KeyOn(1, "c"), harness.KeyOn(2, "d")}
-		j := r.keepJournal(c, topics{shard: shard, classic: []string{"classic"}})
+		j := r.keepJournal(c, topics{shard: shard, classic: []string{classic}})
 		var p publisher
 		p.publish(ctx, c, time.Millisecond, c.Client.SPublish, shard...)
-		p.publish(ctx, c, time.Millisecond, publishAt(c, c.Masters()[0]), "classic")
-		all := append([]string{"classic"}, shard...)
+		p.publish(ctx, c, time.Millisecond, publishAt(c, c.Masters()[0]), classic)
+		all := append([]string{classic}, shard...)
 		for range 3 {
 			requireLive(c, j, &p, all...)
 			for _, addr := range c.Masters() {
@@ -96,21 +101,22 @@ func TestChannelLeavesAHungNode(t *testing.T) {
 
 func channelLeavesAHungNode(t *testing.T, r reader) {
 	harness.Run(t, func(c *harness.Cluster) {
-		j := r.keepJournal(c, classicChannel("classic"))
-		c.Eventually("subscribed", func() bool { return j.of("classic").confirmations == 1 })
+		classic := ownChannel(c)
+		j := r.keepJournal(c, classicChannel(classic))
+		c.Eventually("subscribed", func() bool { return j.of(classic).confirmations == 1 })
 		nodes := subscriberNodes(c)
 		require.Len(t, nodes, 1)
 		defer c.PauseNodes(nodes...)()
 		start := time.Now()
-		c.Eventually("subscribed at another node", func() bool { return j.of("classic").confirmations == 2 })
+		c.Eventually("subscribed at another node", func() bool { return j.of(classic).confirmations == 2 })
 		t.Log("after", time.Since(start))
 		for _, addr := range c.Masters() {
 			if addr != nodes[0] {
-				c.MustDo(addr, "publish", "classic", 1)
+				c.MustDo(addr, "publish", classic, 1)
 				break
 			}
 		}
-		c.Eventually("message", func() bool { return j.of("classic").last == 1 })
+		c.Eventually("message", func() bool { return j.of(classic).last == 1 })
 	})
 }
 
