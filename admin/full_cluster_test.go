@@ -17,10 +17,12 @@ import (
 const smallBacklog = "repl-backlog-size 64kb"
 
 // fillSlots writes values of 10 KB that cannot be compressed into the first slots.
-func fillSlots(b *bed, slots, each int) {
+func fillSlots(b *bed, slots, each int) { fillSlotsFor(b, slots, each, 0) }
+
+func fillSlotsFor(b *bed, slots, each int, ttl time.Duration) {
 	pipe, value := b.Client().Pipeline(), noise(10_000)
 	for _, key := range testbed.KeysIn(slots, each) {
-		pipe.Set(b.Context(), key, value, 0)
+		pipe.Set(b.Context(), key, value, ttl)
 	}
 	_, err := pipe.Exec(b.Context())
 	require.NoError(b, err)
@@ -54,24 +56,16 @@ func TestCacheWithLastingKeysGivesSlotsAwayButIsNotOverfilled(t *testing.T) {
 	b := shape{Masters: 1, Spares: 1, Config: []string{"maxmemory 8mb", "maxmemory-policy volatile-random", smallBacklog}}.Real(t)
 	ctx, first, second := t.Context(), b.Masters[0], b.Spares[0]
 	check := b.Fill([]string{testbed.Key(0, 1000), testbed.Key(19, 1000)})
-	fillCache := func(slots, each int) {
-		pipe, value := b.Client().Pipeline(), noise(10_000)
-		for _, key := range testbed.KeysIn(slots, each) {
-			pipe.Set(ctx, key, value, time.Hour)
-		}
-		_, err := pipe.Exec(ctx)
-		require.NoError(t, err)
-	}
 	b.Apply(b.Admin.AddNode(ctx, second, ""))
-	fillCache(20, 60)
+	fillSlotsFor(b, 20, 60, time.Hour)
 	require.Greater(t, evicted(b), int64(200))
 
 	plan, err := b.Admin.Reshard(ctx, second, firstSlots(10), admin.MoveOptions{})
-	fillCache(20, 70) // the source goes on evicting
+	fillSlotsFor(b, 20, 70, time.Hour) // the source goes on evicting
 	b.Apply(plan, err)
 	check()
 
-	fillCache(20, 120)
+	fillSlotsFor(b, 20, 120, time.Hour)
 	require.ErrorIs(t, b.Try(b.Admin.Reshard(ctx, first, firstSlots(10), admin.MoveOptions{})), admin.ErrNoMemory)
 	check()
 }

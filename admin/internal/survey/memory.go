@@ -73,6 +73,9 @@ func (i Info) bytesPerKey() int64 {
 	return (i.Int("used_memory") - i.Int("used_memory_startup")) / max(1, i.Keys())
 }
 
+// evictsWith reports whether the node has evicted keys, and is full with `more` bytes of keys.
+func (i Info) evictsWith(more int64) bool { return i.HasEvicted() && i.FreeMemory() <= more }
+
 func (i Info) mayEvictAll() bool {
 	hasDurableKeys := func(db int) bool {
 		counts := i.Parts(fmt.Sprint("db", db))
@@ -100,14 +103,14 @@ func (c *Cluster) evictsUnder(policy func(Info) bool, n *Node, relief int64) boo
 	if !policy(n.Info) || n.Info.Int("maxmemory") == 0 {
 		return false
 	}
-	evicts := func(n *Node) bool { return n.Info.HasEvicted() && n.Info.FreeMemory() <= relief && policy(n.Info) }
+	evicts := func(n *Node) bool { return n.Info.evictsWith(relief) && policy(n.Info) }
 	masters, evicting := c.Serving(), 0
 	for _, master := range masters {
 		if evicts(master) || slices.ContainsFunc(c.Replicas(master), evicts) { // a replica may be the former master
 			evicting++
 		}
 	}
-	return (n.Info.HasEvicted() && n.Info.FreeMemory() == 0) || (evicting > 0 && 2*evicting >= len(masters))
+	return n.Info.evictsWith(0) || (evicting > 0 && 2*evicting >= len(masters))
 }
 
 // Relief estimates how many bytes each of the older masters has given to the masters that were added while the cluster was full.
